@@ -1,9 +1,13 @@
 //! Memory that a disk can read by itself: whole blocks, aligned as O_DIRECT asks.
 
 use super::BLOCK_BYTES;
-use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
+use rustix::mm::{Advice, madvise};
+use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::fmt;
 use std::ptr::NonNull;
+use std::sync::Arc;
+
+const HUGE_PAGE_BYTES: usize = 2 << 20;
 
 /// Bytes on their way to a file, in memory aligned to [`BLOCK_BYTES`].
 ///
@@ -15,6 +19,46 @@ pub struct Buffer {
     len: usize,
     /// The ring that knows it already, and its number there.
     registered: Option<(u64, u16)>,
+    /// `memory` is a part of this, and no other buffer has the same part.
+    _allocation: Arc<Allocation>,
+}
+
+/// The memory of one or more buffers, filled with zeros.
+struct Allocation {
+    start: NonNull<u8>,
+    layout: Layout,
+}
+
+// SAFETY: it only frees the memory, which any thread may do.
+unsafe impl Send for Allocation {}
+// SAFETY: shared access does not touch the memory.
+unsafe impl Sync for Allocation {}
+
+impl Allocation {
+    /// Memory of a huge page or more asks for huge pages. The kernel hands a write to the disk as a list of contiguous pieces, and a disk takes
+    /// one piece sooner than one for each 4 KiB.
+    fn new(bytes: usize) -> Arc<Allocation> {
+        let is_huge = bytes >= HUGE_PAGE_BYTES && !cfg!(miri);
+        let align = if is_huge { HUGE_PAGE_BYTES } else { BLOCK_BYTES };
+        let layout = Layout::from_size_align(bytes.max(1), align).expect("it fits into memory");
+        // SAFETY: the layout has a size above zero.
+        let start = NonNull::new(unsafe { alloc(layout) });
+        let start = start.unwrap_or_else(|| handle_alloc_error(layout));
+        if is_huge {
+            // SAFETY: the pages are ours, and it changes no byte. A kernel without huge pages refuses, and gives small ones.
+            let _ = unsafe { madvise(start.as_ptr().cast(), bytes, Advice::LinuxHugepage) };
+        }
+        // SAFETY: the allocation has this size.
+        unsafe { start.write_bytes(0, bytes) };
+        Arc::new(Allocation { start, layout })
+    }
+}
+
+impl Drop for Allocation {
+    fn drop(&mut self) {
+        // SAFETY: allocated in `new` with this layout, and freed here only.
+        unsafe { dealloc(self.start.as_ptr(), self.layout) }
+    }
 }
 
 // SAFETY: the memory belongs to this value alone, like that of a Vec<u8>.
@@ -26,12 +70,22 @@ impl Buffer {
     /// An empty buffer with room for `capacity` bytes, rounded up to whole blocks, at least one.
     #[must_use]
     pub fn new(capacity: usize) -> Buffer {
+        Buffer::several(1, capacity).remove(0)
+    }
+
+    /// `count` such buffers in one piece of memory, which is freed with the last of them.
+    pub(super) fn several(count: u16, capacity: usize) -> Vec<Buffer> {
         let capacity = capacity.max(1).next_multiple_of(BLOCK_BYTES);
-        let layout = layout(capacity);
-        // SAFETY: the layout has a size above zero.
-        let memory = unsafe { alloc_zeroed(layout) };
-        let Some(memory) = NonNull::new(memory) else { handle_alloc_error(layout) };
-        Buffer { memory, capacity, len: 0, registered: None }
+        let allocation = Allocation::new(capacity.saturating_mul(count.into()));
+        let part = |number: usize| Buffer {
+            // SAFETY: the allocation has room for `count` parts.
+            memory: unsafe { allocation.start.add(number * capacity) },
+            capacity,
+            len: 0,
+            registered: None,
+            _allocation: Arc::clone(&allocation),
+        };
+        (0..count.into()).map(part).collect()
     }
 
     /// Bytes it has room for.
@@ -121,21 +175,10 @@ impl Buffer {
     }
 }
 
-impl Drop for Buffer {
-    fn drop(&mut self) {
-        // SAFETY: allocated in `new` with this layout, and freed here only.
-        unsafe { dealloc(self.memory.as_ptr(), layout(self.capacity)) }
-    }
-}
-
 impl fmt::Debug for Buffer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Buffer({} of {} bytes)", self.len, self.capacity)
     }
-}
-
-fn layout(capacity: usize) -> Layout {
-    Layout::from_size_align(capacity, BLOCK_BYTES).expect("a block is a power of two")
 }
 
 #[cfg(test)]
@@ -153,6 +196,20 @@ mod tests {
         assert_eq!((buffer.len(), buffer.room()), (8192, 0));
         assert!(buffer.as_slice()[..4097].iter().all(|b| *b == 7));
         assert!(buffer.as_slice()[4097..].iter().all(|b| *b == 0), "stale bytes in the padding");
+    }
+
+    #[test]
+    fn buffers_of_one_allocation_keep_their_own_bytes_and_outlive_each_other() {
+        for capacity in [5000, HUGE_PAGE_BYTES / 4] {
+            let mut buffers = Buffer::several(4, capacity);
+            for (buffer, mark) in buffers.iter_mut().zip(1..) {
+                buffer.extend_from_slice(&vec![mark; buffer.room()]);
+            }
+            for (buffer, mark) in buffers.into_iter().zip(1..) {
+                assert_eq!(buffer.as_slice().as_ptr().align_offset(BLOCK_BYTES), 0);
+                assert!(buffer.as_slice() == vec![mark; buffer.capacity()]);
+            }
+        }
     }
 
     #[test]

@@ -451,7 +451,7 @@ pub trait Lane: Send {
     /// Registered bytes count against RLIMIT_MEMLOCK, and so may rings: make all lanes first, or the
     /// buffers of one take the room that the next one's ring needs.
     fn buffers(&mut self, count: u16, bytes: usize) -> Vec<Buffer> {
-        (0..count).map(|_| Buffer::new(bytes)).collect()
+        Buffer::several(count, bytes)
     }
     /// Queues an operation. Never blocks on the disk; the lane grows a backlog of its own when the
     /// kernel's queue is full.

@@ -275,7 +275,7 @@ impl Lane for RingLane {
     /// Handing over a write takes the shard 0.95 of the time that it takes with a buffer not
     /// registered at 20 KiB, 0.86 at 64 KiB, 0.67 at 512 KiB. The write itself takes as long.
     fn buffers(&mut self, count: u16, bytes: usize) -> Vec<Buffer> {
-        let mut buffers: Vec<Buffer> = (0..count).map(|_| Buffer::new(bytes)).collect();
+        let mut buffers = Buffer::several(count, bytes);
         let ranges: Vec<libc::iovec> = buffers.iter().map(Buffer::memory).collect();
         // SAFETY: the ranges are allocated while the kernel pins their pages, in this call. Later it
         // reads them through numbers only, which `Slot::entry` takes from a live buffer alone.
