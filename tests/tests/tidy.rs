@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Files that may hold unsafe code, or are the root of a module that has such a file.
-const MAY_BE_UNSAFE: [&str; 45] = [
+const MAY_BE_UNSAFE: [&str; 46] = [
     "cli/src/main.rs",
     "cli/src/allocator.rs",
     "engine/src/lib.rs",
@@ -23,6 +23,7 @@ const MAY_BE_UNSAFE: [&str; 45] = [
     "engine/src/io/writeback.rs",
     "engine/src/io/window.rs",
     "engine/src/io/look.rs",
+    "engine/src/io/prefetch.rs",
     "engine/src/growing.rs",
     "engine/src/held.rs",
     "engine/src/io/background.rs",

@@ -8,7 +8,7 @@
 //! Bytes that were written are in the page cache: reads of the file and sendfile see them, a killed process does not take
 //! them along, and syncs of the file write them.
 
-use super::limit;
+use super::{limit, prefetch};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, ReadWriteFlags, pwritev2, retry_on_intr};
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap, munmap};
@@ -19,6 +19,9 @@ use std::ptr::NonNull;
 
 /// Windows begin and end at multiples of this.
 pub(crate) const PAGE_BYTES: u64 = 4096;
+
+/// A write asks for the memory this far behind it. Another core has cleared the pages, and the next appends would wait for each line.
+const PREFETCH_BYTES: usize = 2 << 10;
 
 /// Bytes of a page here. (rustix reads the auxiliary vector for it, where valgrind lets programs crash.)
 pub(super) fn page_bytes() -> u64 {
@@ -120,6 +123,7 @@ impl Window for Mapping {
     fn write(&mut self, bytes: &[u8], position: u64) -> bool {
         let to = self.at(position, bytes.len()).expect("the window covers what is written");
         let (from, to) = (bytes.as_ptr(), to.as_ptr().cast::<u8>());
+        prefetch(to.wrapping_add(PREFETCH_BYTES), bytes.len());
         // SAFETY: `at` has checked the room; only this writes there, and `bytes` are somebody else's memory.
         unsafe { std::ptr::copy_nonoverlapping(from, to, bytes.len()) };
         true

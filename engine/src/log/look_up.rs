@@ -5,7 +5,7 @@
 use super::fetch::LARGE_BATCH_BYTES;
 use super::{Isolation, Lease, LogShared};
 use crate::format::{BatchHeader, Codec, HEADER_BYTES, record_at};
-use crate::io::FileRef;
+use crate::io::{FileRef, prefetch};
 use crate::segment::OffsetEntry;
 use crate::segment::Segment;
 
@@ -15,7 +15,8 @@ const BATCH_BYTES: u32 = 64 << 10;
 const LOOK_BYTES: usize = 256 << 10;
 /// Most records that are touched ahead.
 const TOUCHED: u32 = 32;
-const CACHE_LINE_BYTES: usize = 64;
+/// Most bytes of the wanted record that are asked for ahead.
+const RECORD_BYTES: u32 = 2 << 10;
 
 /// What is shown of a record: the header of its batch, which one of the batch it is, and its bytes as they are stored.
 pub(crate) type See<'a> = &'a mut dyn FnMut(&BatchHeader, i32, &[u8]);
@@ -82,10 +83,10 @@ pub(super) fn touch_record(segment: &Segment, file: &FileRef, offset: i64) -> Op
     let length = segment.tail().bytes.checked_sub(ahead.from)?.min(BATCH_BYTES);
     file.look(ahead.from.into(), length as usize, &mut |bytes| {
         ahead.touch(bytes);
-        let start = ahead.before as usize * ahead.each as usize + HEADER_BYTES;
-        let record = bytes.iter().skip(start).take(ahead.each as usize);
-        let lines = record.step_by(CACHE_LINE_BYTES).take(TOUCHED as usize);
-        std::hint::black_box(lines.fold(0, |all, byte| all ^ byte));
+        prefetch(
+            bytes.as_ptr().wrapping_add(ahead.start_of(ahead.before)),
+            ahead.each.min(RECORD_BYTES) as usize,
+        );
     });
     Some(())
 }
@@ -154,14 +155,17 @@ impl Ahead {
         }
     }
 
-    /// Reads a byte where each record should begin, up to the wanted one. The walk over them then waits for memory once, and not for
+    /// Where a record should begin, or the header before it.
+    fn start_of(&self, number: u32) -> usize {
+        number as usize * self.each as usize
+    }
+
+    /// Asks for the start of each record, up to the wanted one. The walk over them then waits for memory once, and not for
     /// each: where the next one is stands in the one before.
     fn touch(&self, bytes: &[u8]) {
         for number in 0..=self.before.min(TOUCHED) {
-            let at = usize::try_from(number * self.each).unwrap_or(usize::MAX);
             // A header, and the lengths in the first record behind it.
-            let (header, record) = (bytes.get(at), bytes.get(at + HEADER_BYTES + 8));
-            std::hint::black_box((header.copied(), record.copied()));
+            prefetch(bytes.as_ptr().wrapping_add(self.start_of(number)), HEADER_BYTES + 8);
         }
     }
 }
