@@ -60,7 +60,11 @@ impl SegmentIndex {
         &self,
         relative_offset: u32,
     ) -> (Option<OffsetEntry>, Option<OffsetEntry>) {
-        let after = self.offsets.partition_point(|w| unpack(w).relative_offset <= relative_offset);
+        // Records of similar sizes have their entries at even distances.
+        let last = self.last_offset_entry().map_or(0, |last| last.relative_offset);
+        let guess = self.offsets.len() as u64 * u64::from(relative_offset) / (u64::from(last) + 1);
+        let is_before = |words| unpack(words).relative_offset <= relative_offset;
+        let after = self.offsets.partition_point_near(guess.try_into().unwrap_or(0), is_before);
         let before = after.checked_sub(1).and_then(|at| self.offset_entry(at));
         (before, self.offset_entry(after))
     }
@@ -240,6 +244,7 @@ impl IndexWriter {
     }
 
     /// Notes a batch that was written at `position`, and adds the entries that are due.
+    #[inline]
     pub(crate) fn on_batch(&mut self, header: &BatchHeader, position: u32) {
         let relative_offset = self.relative(header.last_offset());
         if header.max_timestamp > self.max_timestamp {

@@ -67,7 +67,30 @@ impl<const W: usize> Published<W> {
 
     /// How many of the first `len` entries satisfy `before`, which must hold for a prefix.
     pub(crate) fn partition_point(&self, before: impl Fn([u64; W]) -> bool) -> usize {
+        self.bisect(0, self.len(), before)
+    }
+
+    /// As [`Published::partition_point`], in steps that double from `guess` on. A good guess takes two steps, and a bad one twice as many as
+    /// a search without it.
+    pub(crate) fn partition_point_near(
+        &self,
+        guess: usize,
+        before: impl Fn([u64; W]) -> bool,
+    ) -> usize {
         let (mut low, mut high) = (0, self.len());
+        let (mut at, mut step) = (guess.min(high.saturating_sub(1)), 1);
+        while (low..high).contains(&at) {
+            if self.get(at).is_some_and(&before) {
+                (low, at) = (at + 1, at + step);
+            } else {
+                (high, at) = (at, at.wrapping_sub(step));
+            }
+            step *= 2;
+        }
+        self.bisect(low, high, before)
+    }
+
+    fn bisect(&self, mut low: usize, mut high: usize, before: impl Fn([u64; W]) -> bool) -> usize {
         while low < high {
             let mid = low + (high - low) / 2;
             match self.get(mid) {
@@ -126,6 +149,19 @@ fn locate(index: usize) -> (usize, usize) {
 #[cfg(all(test, not(loom)))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_search_finds_the_same_from_any_guess() {
+        let (array, mut writer) = Published::<1>::new();
+        for len in 0..40 {
+            for (point, guess) in
+                (0..=len).flat_map(|point| (0..len + 2).map(move |at| (point, at)))
+            {
+                assert_eq!(array.partition_point_near(guess, |[word]| word < point as u64), point);
+            }
+            writer.push([len as u64]);
+        }
+    }
 
     #[test]
     fn every_entry_is_found_where_it_was_put_across_chunks() {
