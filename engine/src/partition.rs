@@ -620,6 +620,7 @@ impl Partition {
         self.inner.shard.ask(asker, message(self.inner.slot, promise), pending)
     }
 
+    #[inline]
     pub(crate) fn check_open(&self) -> Result<()> {
         self.inner.shard.engine.check_process()?;
         if self.inner.closed.load(Ordering::Acquire) {

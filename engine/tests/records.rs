@@ -65,6 +65,42 @@ fn records_are_read_as_they_were_appended() {
 }
 
 #[test]
+fn the_settings_of_a_topic_hold_for_a_stream_of_small_appends() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = Engine::open(Config::new(dir.path())).unwrap();
+    let fits = NewRecord::from(("key", "value"));
+    let cases = [
+        ("cleanup.policy", "compact", NewRecord::from("no key")),
+        ("max.message.bytes", "200", NewRecord::from(&[0; 200])),
+        ("message.timestamp.after.max.ms", "1000", NewRecord { timestamp: 1 << 42, ..fits }),
+    ];
+    for (name, value, wrong) in cases {
+        // A late record would make the log roll, which no small append does.
+        let settings = SettingsChange::new().segment_ms(1 << 50).set(name, value).unwrap();
+        let partition = engine.create_topic_with(name, 1, &settings).unwrap().remove(0);
+        // So many that the end of the segment gets mapped.
+        for number in 0..20_000 {
+            let appended = partition.append_records([fits], AppendOptions::default());
+            assert_eq!(appended.unwrap().base_offset, Offset(number));
+            assert!(partition.append_records([wrong], AppendOptions::default()).is_err(), "{name}");
+        }
+    }
+}
+
+#[test]
+fn an_iterator_of_records_may_append_records_itself() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_engine, partition) = one(Config::new(dir.path()));
+    let append = |_: &&str| drop(partition.append_records(["inner"], AppendOptions::default()));
+    for _ in 0..2 {
+        partition
+            .append_records(["a", "b"].into_iter().inspect(append), AppendOptions::default())
+            .unwrap();
+    }
+    assert_eq!(texts(partition.records(0)), ["inner", "inner", "a", "b"].repeat(2));
+}
+
+#[test]
 fn reading_begins_inside_of_batches_and_goes_on_over_segments_fetches_and_a_reopen() {
     let dir = tempfile::tempdir().unwrap();
     let (engine, partition) = one(small_segments(dir.path()));

@@ -7,7 +7,7 @@
 
 use super::{CleanupPolicy, PartitionConfig};
 use crate::error::Result;
-use crate::format::{Codec, TimestampType};
+use crate::format::{Asked, Codec, TimestampType};
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
@@ -48,6 +48,16 @@ impl PartitionSettings {
         let earliest = before.map_or(i64::MIN, |before| now_ms.saturating_sub_unsigned(before));
         let latest = after.map_or(i64::MAX, |after| now_ms.saturating_add_unsigned(after));
         Some((earliest, latest))
+    }
+
+    /// What the topic asks of records now.
+    pub(crate) fn asked(&self, now_ms: impl FnOnce() -> i64) -> Asked {
+        let (keys, codec) = (self.cleanup_policy.compacts(), self.compression_type);
+        let (times, append_time) = match self.message_timestamp_type {
+            TimestampType::CreateTime => (self.timestamps(now_ms), None),
+            TimestampType::LogAppendTime => (None, Some(now_ms())),
+        };
+        Asked { keys, times, append_time, codec }
     }
 
     /// True if a log of this size is at a limit, or over it.

@@ -187,6 +187,7 @@ impl BatchHeader {
 
 /// `N` bytes from `at` on; both are constants at every call, so the bound is checked by the compiler.
 #[expect(clippy::indexing_slicing, reason = "at + N is within the header at every call")]
+#[inline]
 fn field<const N: usize>(header: &[u8; HEADER_BYTES], at: usize) -> [u8; N] {
     std::array::from_fn(|i| header[at + i])
 }

@@ -110,6 +110,7 @@ impl BatchBuilder {
         self.add(&NewRecord { timestamp, key, value, headers })
     }
 
+    #[inline]
     fn add(&mut self, record: &NewRecord<'_>) -> Result<(), BatchFault> {
         let measured = self.open.measure(record)?;
         let total = self.estimated_bytes() + measured.bytes;
@@ -165,6 +166,26 @@ impl BatchBuilder {
         let bytes = shared.split().freeze();
         self.reuse(batch);
         Ok(BuiltBatch { bytes, keyless })
+    }
+
+    /// Shows a small batch without a codec to `take`, where it was built. The builder is empty again if that gives something.
+    #[inline]
+    pub(crate) fn offer<T>(&mut self, take: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
+        if self.codec != Codec::None || self.is_empty() || self.batch.capacity() > SMALL_BYTES {
+            return None;
+        }
+        self.open.seal(&mut self.batch, &self.stamp).ok()?;
+        let taken = take(&self.batch)?;
+        self.batch.clear();
+        (self.open, self.keyless) = (OpenBatch::at(0), None);
+        Some(taken)
+    }
+
+    /// As [`BatchBuilder::finish`], but the builder keeps no memory.
+    pub(crate) fn finish_alone(&mut self) -> Result<BuiltBatch, BatchFault> {
+        let (keyless, batch) = (self.keyless, self.build()?);
+        self.next_bytes = 0;
+        Ok(BuiltBatch { bytes: batch.into(), keyless })
     }
 
     /// As [`BatchBuilder::build`], behind what is in `out`: for batches that are appended together.

@@ -4,6 +4,7 @@
 
 /// The CRC-32C of `bytes`. Fastest over one contiguous piece: 19 GB/s at 16 KiB (docs/DESIGN.md).
 #[must_use]
+#[inline]
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }

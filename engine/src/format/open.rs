@@ -151,6 +151,7 @@ impl OpenBatch {
     }
 
     /// Writes the record that was measured, and before the first one room for the header.
+    #[inline]
     pub(crate) fn write(&mut self, out: &mut Vec<u8>, measured: &Measured, record: &NewRecord<'_>) {
         if self.count == 0 {
             (self.base_timestamp, self.max_timestamp) = (measured.timestamp, measured.timestamp);
@@ -171,6 +172,7 @@ impl OpenBatch {
     }
 
     /// Writes the header in front of the records: base offset 0 and leader epoch −1, as clients send it.
+    #[inline]
     pub(crate) fn seal(self, out: &mut [u8], stamp: &Stamp) -> Result<(), BatchFault> {
         let batch = out.get_mut(self.start..).unwrap_or_default();
         let length =
@@ -222,6 +224,7 @@ fn length_of_nullable(bytes: Option<&[u8]>) -> Option<usize> {
     Some(length_i32(i32::try_from(bytes.len()).ok()?) + bytes.len())
 }
 
+#[inline]
 fn put_parts(room: &mut &mut [u8], record: &NewRecord<'_>) {
     let NewRecord { key, value, headers, .. } = *record;
     put_nullable(room, key);

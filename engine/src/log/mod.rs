@@ -61,6 +61,7 @@ pub use lease::{Lease, LeaseRange};
 pub use list::{ListedOffset, OffsetQuery};
 pub(crate) use offsets::Offsets;
 pub(crate) use park::Kept;
+pub(crate) use quick::Quick;
 pub(crate) use rebuild::{KnownHeaders, Trust};
 pub(crate) use replace::{CleanedMark, Replacement, SwapOrder, SwapState};
 pub(crate) use roll::{

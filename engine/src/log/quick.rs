@@ -9,7 +9,7 @@
 use super::Log;
 use super::write::Written;
 use crate::config::{HighWatermark, PartitionSettings};
-use crate::format::{BatchHeader, STAMPED_BYTES, stamp_head};
+use crate::format::{Asked, BatchHeader, STAMPED_BYTES, stamp_head};
 use crate::io::file_bytes_max;
 use std::sync::Arc;
 
@@ -18,6 +18,15 @@ const BYTES: u32 = if cfg!(test) { 1 << 10 } else { 256 << 10 };
 /// Index entries that so many bytes can make, and more.
 const INDEX_ENTRIES: usize = 256;
 
+/// A batch for the short way.
+#[derive(Clone, Copy)]
+pub(crate) enum Quick<'a> {
+    /// The caller has compared it with the settings of the topic.
+    Checked(&'a [u8]),
+    /// This process has built it. It goes the short way if the topic asks nothing of its records.
+    Built(&'a [u8]),
+}
+
 /// What was looked at ahead.
 pub(super) struct Lookahead {
     /// Bytes that are left of it.
@@ -25,6 +34,8 @@ pub(super) struct Lookahead {
     /// A later record makes the log roll.
     timestamp_max: i64,
     leader_epoch: i32,
+    /// The largest [`Quick::Built`].
+    built_bytes_max: u32,
     config: Arc<PartitionSettings>,
 }
 
@@ -43,7 +54,15 @@ impl Log {
         let (Some(first), Some(leader_epoch)) = (first, self.epochs.latest()) else { return };
         if has_room && self.shared.space.admits(BYTES.into()) {
             let timestamp_max = first.saturating_add(self.roll_after_ms());
-            self.lookahead = Some(Lookahead { bytes: BYTES, timestamp_max, leader_epoch, config });
+            let asks = config.asked(|| 0) != Asked::default();
+            let built_bytes_max = if asks { 0 } else { config.batch_bytes_max };
+            self.lookahead = Some(Lookahead {
+                bytes: BYTES,
+                timestamp_max,
+                leader_epoch,
+                built_bytes_max,
+                config,
+            });
         }
     }
 
@@ -51,11 +70,15 @@ impl Log {
     #[inline]
     pub(crate) fn append_quick(
         &mut self,
-        batch: &[u8],
+        batch: Quick<'_>,
         leader_epoch: Option<i32>,
     ) -> Option<Written> {
         let ahead = self.lookahead.as_mut()?;
-        let length = u32::try_from(batch.len()).ok().filter(|length| *length <= ahead.bytes)?;
+        let (batch, bytes_max) = match batch {
+            Quick::Checked(batch) => (batch, ahead.bytes),
+            Quick::Built(batch) => (batch, ahead.bytes.min(ahead.built_bytes_max)),
+        };
+        let length = u32::try_from(batch.len()).ok().filter(|length| *length <= bytes_max)?;
         let mut header = BatchHeader::read(batch).ok()?;
         let epoch = ahead.leader_epoch;
         let is_plain = header.total_bytes() == batch.len()

@@ -5,9 +5,7 @@
 use super::{Partition, ToAppend};
 use crate::config::PartitionSettings;
 use crate::error::Result;
-use crate::format::{
-    Asked, Batch, BatchFault, BatchHeader, Batches, Correction, TimestampType, recompressed,
-};
+use crate::format::{Asked, Batch, BatchFault, BatchHeader, Batches, Correction, recompressed};
 use crate::log::{AppendOrigin, LogShared};
 use bytes::{Bytes, BytesMut};
 
@@ -83,13 +81,7 @@ impl Partition {
 
     /// What the topic asks of records now.
     pub(super) fn asked_of(&self, config: &PartitionSettings) -> Asked {
-        let now_ms = || self.terms().clock.now_ms();
-        let (keys, codec) = (config.cleanup_policy.compacts(), config.compression_type);
-        let (times, append_time) = match config.message_timestamp_type {
-            TimestampType::CreateTime => (config.timestamps(now_ms), None),
-            TimestampType::LogAppendTime => (None, Some(now_ms())),
-        };
-        Asked { keys, times, append_time, codec }
+        config.asked(|| self.terms().clock.now_ms())
     }
 }
 

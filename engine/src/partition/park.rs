@@ -150,7 +150,7 @@ impl Place {
         self.changing.try_lock()
     }
 
-    fn touch(&self) {
+    pub(super) fn touch(&self) {
         // Most find it so: a write would take the line from other cores.
         if !self.used.load(Ordering::Relaxed) {
             self.used.store(true, Ordering::Relaxed);

@@ -7,9 +7,15 @@ use crate::error::Result;
 use crate::format::{
     BatchBuilder, BatchHeader, BuiltBatch, Codec, HEADER_BYTES, NewRecord, TimestampType,
 };
-use crate::log::{FetchOptions, Isolation};
+use crate::log::{FetchOptions, Isolation, Quick, Written};
 use crate::offset::Offset;
-use crate::shard::{AppendInfo, Pending};
+use crate::shard::{AppendInfo, Durability, Pending};
+use std::cell::{Cell, LazyCell};
+
+thread_local! {
+    /// Keeps its memory, at most 8 KiB, from one small append of a thread to the next.
+    static BUILDER: Cell<Option<Box<BatchBuilder>>> = const { Cell::new(None) };
+}
 
 impl Partition {
     /// Appends records, all or none, and waits until they are as durable as the options ask for. They become one
@@ -33,7 +39,31 @@ impl Partition {
         records: impl IntoIterator<Item = R>,
         options: AppendOptions,
     ) -> Result<AppendInfo> {
-        self.append(self.batch_of(records)?, options)
+        // It is taken out, since the iterator may append too. After an error it is dropped with its records.
+        let builder = BUILDER.try_with(Cell::take).ok().flatten();
+        let mut builder = builder.unwrap_or_else(|| Box::new(BatchBuilder::new(Codec::None)));
+        self.add_all(&mut builder, records)?;
+        let keep = |builder| BUILDER.try_with(|kept| kept.set(Some(builder))).unwrap_or_default();
+        if options.durability == Durability::Written
+            && let Some(written) = builder.offer(|batch| self.append_built(batch, options))
+        {
+            keep(builder);
+            return Ok(AppendInfo::new(written, Durability::Written));
+        }
+        let batch = builder.finish_alone().map_err(|fault| self.invalid(0, fault))?;
+        keep(builder);
+        self.append(batch, options)
+    }
+
+    /// Copies a small batch of this process straight into its segment. `None` if it has to go the way of [`Partition::append`].
+    #[inline]
+    fn append_built(&self, batch: &[u8], options: AppendOptions) -> Option<Written> {
+        if self.check_open().is_err() || self.inner.shard.engine.is_within() {
+            return None;
+        }
+        self.inner.place.touch();
+        let epoch = options.leader_epoch.map(|epoch| epoch.0);
+        self.inner.shard.append_quick(self.inner.slot, Quick::Built(batch), epoch)
     }
 
     /// Starts [`Partition::append_records`]; the receipt comes through the [`Pending`], which can also be awaited.
@@ -53,14 +83,26 @@ impl Partition {
         &self,
         records: impl IntoIterator<Item = R>,
     ) -> Result<BuiltBatch> {
-        let now_ms = self.terms().clock.now_ms();
-        let invalid = |fault| self.invalid(0, fault);
-        let mut batch = BatchBuilder::new(Codec::None);
+        let mut builder = BatchBuilder::new(Codec::None);
+        self.add_all(&mut builder, records)?;
+        builder.finish_alone().map_err(|fault| self.invalid(0, fault))
+    }
+
+    /// Records without a time all get the same one.
+    fn add_all<'r, R: Into<NewRecord<'r>>>(
+        &self,
+        builder: &mut BatchBuilder,
+        records: impl IntoIterator<Item = R>,
+    ) -> Result<()> {
+        let now_ms = LazyCell::new(|| self.terms().clock.now_ms());
         for record in records {
-            let NewRecord { timestamp, key, value, headers } = record.into().dated(now_ms);
-            batch.append(timestamp, key, value, headers).map_err(invalid)?;
+            let NewRecord { timestamp, key, value, headers } = record.into();
+            let timestamp = if timestamp == NewRecord::NOW { *now_ms } else { timestamp };
+            builder
+                .append(timestamp, key, value, headers)
+                .map_err(|fault| self.invalid(0, fault))?;
         }
-        batch.finish().map_err(invalid)
+        Ok(())
     }
 
     /// The time that the leader's clock gave the record at this offset; `None` if the topic's records have their own

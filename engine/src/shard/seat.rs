@@ -29,7 +29,7 @@ use super::mailbox::Full;
 use super::tick::Shard;
 use super::{AppendInfo, AppendReply, Durability, Message, Reply, ShardHandle, Slot, closed};
 use crate::error;
-use crate::log::{AppendOrigin, AppendRequest};
+use crate::log::{AppendOrigin, AppendRequest, Quick, Written};
 use crate::sync::{Mutex, MutexGuard};
 use bytes::Bytes;
 use std::cell::Cell;
@@ -330,14 +330,9 @@ impl ShardHandle {
         origin: AppendOrigin,
     ) -> Result<error::Result<AppendInfo>, Bytes> {
         if let AppendOrigin::Leader(epoch) = origin
-            && let Some(mut place) = self.seat.shard.try_lock()
-            && let Some(mut shard) = place.take()
+            && let Some(written) = self.append_quick(slot, Quick::Checked(&bytes), epoch)
         {
-            let appended = shard.append_quick(slot, &bytes, epoch);
-            *place = Some(shard);
-            if let Some(appended) = appended {
-                return Ok(Ok(appended));
-            }
+            return Ok(Ok(AppendInfo::new(written, Durability::Written)));
         }
         let mut bytes = Some(bytes);
         let appended = self.run_here(|shard| {
@@ -345,6 +340,21 @@ impl ShardHandle {
             Some(shard.append_here(slot, bytes, origin))
         });
         appended.flatten().ok_or_else(|| bytes.unwrap_or_default())
+    }
+
+    /// Appends the short way, on this thread. `None` if that cannot be; then nothing has happened.
+    #[inline]
+    pub(crate) fn append_quick(
+        &self,
+        slot: Slot,
+        batch: Quick<'_>,
+        epoch: Option<i32>,
+    ) -> Option<Written> {
+        let mut place = self.seat.shard.try_lock()?;
+        let mut shard = place.take()?;
+        let written = shard.append_quick(slot, batch, epoch);
+        *place = Some(shard);
+        written
     }
 
     /// Runs one turn of a shard without a thread of its own; without work it waits for its lane, at
@@ -440,12 +450,17 @@ impl Shard {
 
     /// Appends the short way, for a caller that runs this shard. `None` if that cannot be.
     #[inline]
-    fn append_quick(&mut self, slot: Slot, batch: &[u8], epoch: Option<i32>) -> Option<AppendInfo> {
+    fn append_quick(
+        &mut self,
+        slot: Slot,
+        batch: Quick<'_>,
+        epoch: Option<i32>,
+    ) -> Option<Written> {
         let owned = self.logs.get_mut(slot)?.as_mut()?;
         if !owned.is_idle() || !self.receiver.is_empty() {
             return None;
         }
-        Some(AppendInfo::new(owned.log.append_quick(batch, epoch)?, Durability::Written))
+        owned.log.append_quick(batch, epoch)
     }
 
     /// Appends to the page cache for a caller that runs this shard.
