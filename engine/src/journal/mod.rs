@@ -54,6 +54,9 @@ pub(crate) const FRAMES_IN_FLIGHT: u16 = 4;
 /// the file takes its place: so many bytes are not written twice.
 pub(crate) const CATCH_UP_BYTES_MAX: u32 = 256 << 10;
 
+/// A journal grows if no file is free when this part of its last one is written.
+const GROWS_AFTER_PART: u64 = 8;
+
 /// Frames and files of one shard. Does not wait, knows no threads: the shard passes its lane in and
 /// hands completions back.
 pub(crate) struct Journal {
@@ -200,11 +203,16 @@ impl Journal {
         }));
     }
 
-    /// The files it should get, if any: the first ones, and as many again whenever no file is free.
+    /// The files it should get, if any: the first ones, and as many again when no file is free for a while. A few partitions are synced soon after
+    /// a file is full, and need no more files, whose zeros would take the disk from frames.
     pub(crate) fn order(&self) -> Option<JournalOrder> {
         let have = u16::try_from(self.files.len()).unwrap_or(u16::MAX);
-        let enough = have >= FILES || self.files.iter().any(|f| f.state == FileState::Free);
         let file_bytes = self.files.first().map(|file| file.bytes);
+        let has_just_begun = (self.current.zip(file_bytes))
+            .is_some_and(|((_, position), bytes)| position < bytes / GROWS_AFTER_PART);
+        let enough = have >= FILES
+            || self.files.iter().any(|f| f.state == FileState::Free)
+            || has_just_begun && self.has_room();
         (!self.failed && !enough).then_some(JournalOrder { have, file_bytes })
     }
 

@@ -1,4 +1,4 @@
-//! The order in which journal files are begun again.
+//! When a journal gets more files, and the order in which they are begun again.
 
 #![forbid(unsafe_code)]
 
@@ -20,15 +20,18 @@ struct Driven {
 
 impl Driven {
     fn new() -> Driven {
+        Driven::with_files_of(32 << 10)
+    }
+
+    fn with_files_of(bytes: u64) -> Driven {
         let world = SimWorld::new(1);
         world.make_dir_all(DIR);
         let disk = world.disk();
         let mut lane = disk.lane().unwrap();
         let mut journal = Journal::new(0, 1);
         for have in [0, 2] {
-            let order = JournalOrder { have, file_bytes: (have > 0).then_some(32 << 10) };
-            let made =
-                create_files(disk.as_ref(), (Path::new(DIR), 1, 0), order, 32 << 10, &|| true);
+            let order = JournalOrder { have, file_bytes: (have > 0).then_some(bytes) };
+            let made = create_files(disk.as_ref(), (Path::new(DIR), 1, 0), order, bytes, &|| true);
             journal.add_files(made.unwrap(), lane.as_mut());
         }
         Driven { journal, lane, topic: TopicPartition::new("t", 0).unwrap() }
@@ -71,6 +74,17 @@ impl Driven {
     fn state_of(&self, generation: u64) -> FileState {
         self.journal.files.iter().find(|file| file.generation == generation).unwrap().state
     }
+}
+
+#[test]
+fn a_journal_grows_only_if_no_file_becomes_free_soon() {
+    let mut driven = Driven::with_files_of(256 << 10);
+    (0..3).for_each(|_| driven.fill());
+    assert_eq!(driven.journal.order(), None, "the last file has just begun");
+    (0..8).for_each(|_| driven.frame(9, EntryKind::Append, 0));
+    assert_eq!(driven.journal.order().map(JournalOrder::numbers), Some(4..8));
+    driven.journal.recycle(|_| Some(0));
+    assert_eq!(driven.journal.order(), None);
 }
 
 /// True if a file with a cut is free while one with what it undoes is not.
