@@ -102,6 +102,11 @@ impl Committer {
         self.lane.reap(&mut self.done);
     }
 
+    /// True if [`Committer::hand_over`] has found something finished.
+    pub(crate) fn has_finished(&self) -> bool {
+        !self.done.is_empty()
+    }
+
     /// True if so many bytes should wait for more before they are written beside the frames under way. Small appends share a
     /// device write then.
     pub(crate) fn should_gather(&self, bytes: u64) -> bool {

@@ -110,6 +110,16 @@ impl Shard {
 
     /// Starts a sync of everything a partition has written.
     pub(super) fn start_sync(&mut self, slot: Slot) {
+        self.submit_sync(slot);
+        self.answer(slot);
+    }
+
+    fn answer(&mut self, slot: Slot) {
+        let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
+        answer_waiters(owned, self.states.durable(), &mut self.answers);
+    }
+
+    fn submit_sync(&mut self, slot: Slot) {
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
         match owned.log.begin_sync() {
             Ok(files) => {
@@ -121,14 +131,25 @@ impl Shard {
                 }
             }
             // Nothing was forgotten: it is tried again when somebody asks, or writes.
-            Err(error) => fail_waiters(owned, &error, &mut self.answers),
+            Err(error) => {
+                answer_waiters(owned, self.states.durable(), &mut self.answers);
+                fail_waiters(owned, &error, &mut self.answers);
+            }
         }
         self.checkpoints.count(owned);
-        answer_waiters(owned, self.states.durable(), &mut self.answers);
     }
 
     /// Takes what has finished; true if there was anything.
     pub(super) fn reap(&mut self) -> bool {
+        let any = self.reap_once();
+        // Nothing would wake the shard for what it has got while it handed a sync over.
+        while self.commit.has_finished() {
+            self.reap_once();
+        }
+        any
+    }
+
+    fn reap_once(&mut self) -> bool {
         let mut reaped = std::mem::take(&mut self.reaped);
         let any = self.commit.reap(&mut reaped);
         if self.owner.is_lost() {
@@ -203,7 +224,12 @@ impl Shard {
                     owned.log.release_file();
                 }
                 self.checkpoints.count(owned);
-                answer_waiters(owned, self.states.durable(), &mut self.answers);
+                if owned.wants_sync() {
+                    // The disk begins on the next sync while the callers of this one get their answers.
+                    self.submit_sync(slot);
+                    self.commit.hand_over();
+                }
+                self.answer(slot);
             }
             SyncOutcome::Failed => {
                 self.commit.sync_ended();
@@ -213,7 +239,7 @@ impl Shard {
                 }
             }
         }
-        if !owned.waiters.is_empty() {
+        if self.logs.get(slot).and_then(Option::as_ref).is_some_and(|o| !o.waiters.is_empty()) {
             self.sync_due.push(slot);
         }
     }
