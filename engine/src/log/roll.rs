@@ -278,7 +278,8 @@ impl Log {
         let (from, to) = (self.active.written_back, self.active.bytes);
         // Not the last page: the next append would have to ask for it again.
         let to = to / PAGE * PAGE;
-        let dirty = to.checked_sub(from).filter(|length| *length >= WRITEBACK_BYTES)?;
+        let dirty =
+            to.checked_sub(from).filter(|length| *length >= WRITEBACK_BYTES.min(length_max))?;
         let length = dirty.min(length_max);
         self.active.written_back = from + length;
         Some((Arc::clone(self.active.file.as_ref()?), from.into(), length.into()))

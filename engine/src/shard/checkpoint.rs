@@ -7,8 +7,8 @@
 //! somebody waits for. Few run at once, for the same reason, and what they would find is written back
 //! before, a little at a time (`Shard::start_writeback`).
 //!
-//! A writeback covers 512 KiB. Pieces of 128 KiB have a shorter p99 (0.65 ms instead of 1.6) and 5 % less
-//! throughput, pieces of 32 KiB cost 40 % more CPU, and a checkpoint that finds more to write delays frames
+//! A writeback covers 256 KiB. Pieces of 512 KiB have the same throughput and a longer p99 (1.6 ms instead of 1.0), pieces
+//! of 128 KiB have 5 % less throughput, pieces of 32 KiB cost 40 % more CPU, and a checkpoint that finds more to write delays frames
 //! for longer than either.
 
 #![forbid(unsafe_code)]

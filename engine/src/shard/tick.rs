@@ -85,7 +85,7 @@ pub(crate) struct Shard {
 }
 
 /// Bytes of a segment that the disk gets between frames.
-const PACED_BYTES: u32 = 512 << 10;
+const PACED_BYTES: u32 = 256 << 10;
 
 impl Shard {
     pub(super) fn new(
