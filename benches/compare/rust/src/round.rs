@@ -40,8 +40,8 @@ pub fn cpu_time() -> Duration {
 pub fn finds<L: Log + ?Sized>(log: &L, time: Duration, records: u64) -> Result<Round, Fault> {
     let (mut latencies_ns, mut bytes, mut number) = (Vec::with_capacity(1 << 16), 0, 0);
     let (cpu, start) = (cpu_time(), Instant::now());
-    let mut before = start;
-    while before - start < time {
+    let (mut before, end) = (start, start + time);
+    while before < end {
         // A step without a common factor: all over the log, and no record twice before every other.
         number = (number + STEP) % records;
         let mut found = 0;
@@ -72,10 +72,9 @@ pub fn threads<L: Log + ?Sized>(
         let mut latencies = Vec::with_capacity(1 << 14);
         ready.wait();
         let start = Instant::now();
-        let mut before = start;
-        for partition in mine.into_iter().cycle() {
-            if before - start >= time || bytes.fetch_add(call_bytes, Ordering::Relaxed) >= bytes_max
-            {
+        let (mut before, end) = (start, start + time);
+        for &partition in mine.iter().cycle() {
+            if before >= end || bytes.fetch_add(call_bytes, Ordering::Relaxed) >= bytes_max {
                 break;
             }
             log.append(writer, partition)?;

@@ -4,7 +4,7 @@
 use super::{Fault, Log};
 use crate::round::{Round, cpu_time, threads};
 use crate::work::Work;
-use loglane::format::{BatchBuilder, Batches, BuiltBatch, Codec, Record};
+use loglane::format::{BatchBuilder, Batches, BuiltBatch, Codec, NewRecord, Record};
 use loglane::io::{Clock, SystemClock};
 use loglane::{
     AppendOptions, Bytes, CompletionQueue, Config, Durability, Engine, Error, FetchOptions, Offset,
@@ -109,7 +109,12 @@ pub fn find(partition: &Partition, number: u64, visit: &mut dyn FnMut(&[u8])) ->
 
 impl Log for Loglane {
     fn append(&self, _writer: usize, partition: usize) -> Result<(), Fault> {
-        self.partitions[partition].append(self.batch()?, self.options)?;
+        let (partition, record) = (&self.partitions[partition], NewRecord::of(&self.work.value));
+        match &self.framed {
+            Some(batch) => partition.append(batch.clone(), self.options)?,
+            None => partition
+                .append_records([NewRecord { timestamp: *NOW_MS, ..record }], self.options)?,
+        };
         Ok(())
     }
 
