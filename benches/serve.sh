@@ -103,6 +103,8 @@ for ((round = 1; round <= rounds; round++)); do
         choose "$number"
         sync -f "$work"
         for count in "${partitions[@]}"; do measure "$count" 4 16 5; done
+        # librdkafka fills batches of a megabyte when the broker is its limit.
+        measure 4 4 900 5
         # Each client waits for the answer to its last record.
         measure 1 300 1 1
         figure 'memory, MiB' "$(awk '/VmRSS/ { print int($2 / 1024) }' "/proc/$broker/status")"
