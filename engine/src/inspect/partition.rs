@@ -62,7 +62,7 @@ const TICK: Duration = Duration::from_secs(2);
 /// How a look at a segment went.
 enum Look {
     Done(Walked),
-    /// Another file has its name now, or none has.
+    /// Another file has its name now, or none has, or the segments after it are gone.
     Replaced,
     Stopped,
 }
@@ -272,6 +272,11 @@ impl<'a> Check<'a> {
             let damage: Vec<Finding> =
                 walked.found.findings.iter().filter(is_damage).cloned().collect();
             if !damage.is_empty() && (id.is_none() || self.log_id(base)? != id) {
+                return Ok(Look::Replaced);
+            }
+            // After a truncation it may be the active segment, whose index files may lag.
+            let is_last = || Ok::<_, Error>(self.bases()?.last() == Some(&base));
+            if !damage.is_empty() && in_use && next_base.is_some() && is_last()? {
                 return Ok(Look::Replaced);
             }
             if damage.is_empty() || before.as_ref() == Some(&damage) || number >= LOOKS {

@@ -149,6 +149,31 @@ mod tests {
     use crate::{AppendOptions, Config, Engine};
 
     #[test]
+    fn a_segment_that_becomes_the_last_one_during_the_check_needs_no_index_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = Engine::open(Config::new(dir.path())).unwrap();
+        let partition = engine.create_topic("t", 1).unwrap().remove(0);
+        let append = || partition.append_records(["value"], AppendOptions::default()).unwrap();
+        for _ in 0..3 {
+            append();
+            partition.roll().unwrap();
+        }
+        let mut is_first = true;
+        let mut progress = |_| {
+            if std::mem::take(&mut is_first) {
+                partition.truncate(Offset(0)).unwrap();
+                append();
+                partition.roll().unwrap();
+                append();
+            }
+            true
+        };
+        let found = verify_partition(&dir.path().join("t-0"), State::InUse, &mut progress).unwrap();
+        assert!(found.findings.iter().all(|one| one.severity == Severity::Note), "{found:?}");
+        assert_eq!(found.segments, 2);
+    }
+
+    #[test]
     fn a_partition_that_goes_while_it_is_checked_is_no_damage() {
         let dir = tempfile::tempdir().unwrap();
         let engine = Engine::open(Config::new(dir.path())).unwrap();
