@@ -141,9 +141,16 @@ impl Load {
         under_way: usize,
         time: Duration,
     ) -> Vec<Duration> {
-        let asked =
-            InitProducerIdRequest::default().with_producer_id((-1).into()).with_producer_epoch(-1);
-        let producer = client.call(&asked, 4);
+        let asked = InitProducerIdRequest::default().with_transactional_id(None);
+        let mut producer = client.call(&asked, 4);
+        // A broker of a cluster may have to ask its controller for ids first.
+        client::until("a producer id", || {
+            let has_id = producer.error_code == 0 && producer.producer_id.0 >= 0;
+            if !has_id {
+                producer = client.call(&asked, 4);
+            }
+            has_id
+        });
         let (mut sequences, mut sent, mut took) = (BTreeMap::new(), VecDeque::new(), Vec::new());
         // Retention would take old ones.
         let now_ms = SystemClock::default().now_ms();

@@ -72,7 +72,8 @@ impl Sender {
             .map(|name| MetadataRequestTopic::default().with_name(Some(TopicName(text(name)))));
         let topics = client.call(&MetadataRequest::default().with_topics(Some(topics.into())), 12);
         self.fields.topic_ids = topics.topics.iter().map(|topic| topic.topic_id).collect();
-        let producer = client.call(&InitProducerIdRequest::default(), 4);
+        let producer =
+            client.call(&InitProducerIdRequest::default().with_transactional_id(None), 4);
         self.fields.producer_id = producer.producer_id.0;
         true
     }
