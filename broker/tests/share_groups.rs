@@ -24,7 +24,7 @@ use loglane_protocol::messages::incremental_alter_configs_request::{
 };
 use loglane_protocol::messages::{
     AlterShareGroupOffsetsRequest, DeleteGroupsRequest, DescribeShareGroupOffsetsRequest,
-    IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsRequest, ShareGroupHeartbeatRequest,
 };
 use producer::Producer;
 use std::path::Path;
@@ -191,4 +191,25 @@ fn a_group_without_members_is_reset_and_deleted() {
     let (server, mut client) = start(dir.path());
     assert_eq!(start_and_lag(&mut client), None);
     assert_eq!(take(&mut join(&server)), [(0, 2, 1)]);
+}
+
+#[test]
+fn a_member_is_told_its_partitions_when_they_change_or_when_it_has_missed_an_answer() {
+    let dir = tempfile::tempdir().unwrap();
+    let (server, mut client) = start(dir.path());
+    let first = ShareGroupHeartbeatRequest::default()
+        .with_group_id(text("g").into())
+        .with_member_id(text("a"));
+    let joins = first.clone().with_subscribed_topic_names(Some(vec![text("u").into()]));
+    assert_eq!(client.call(&joins, 1).member_epoch, 2);
+    client.make_topic("u");
+    let mut beat = |epoch| {
+        let response = client.call(&first.clone().with_member_epoch(epoch), 1);
+        (response.member_epoch, response.assignment.map(|all| all.topic_partitions.len()))
+    };
+    assert_eq!(beat(2), (3, None), "the new partition has no state yet");
+    until("the partition is assigned", || beat(3) == (4, Some(1)));
+    assert_eq!([beat(3), beat(4)], [(4, Some(1)), (4, None)]);
+    let _other = join(&server);
+    assert_eq!(beat(4), (6, None));
 }

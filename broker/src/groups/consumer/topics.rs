@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::assign::Reader;
-use super::member::Profile;
+use super::member::{Member, Profile};
 use super::{About, Around, Changes, ConsumerGroup};
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
@@ -27,8 +27,10 @@ impl ConsumerGroup {
         self.seen_version = Some(around.topics_version);
         let hash = self.topics_hash(around);
         if has_changed || hash != self.value.topics_hash {
-            // In Kafka a new group has epoch 1 before its first member joins.
-            self.value.epoch = self.value.epoch.max(1) + 1;
+            // In Kafka a new group has epoch 1, and leaves it when a member reads something.
+            let reads = |member: &Member| self.names_of(&member.profile).next().is_some();
+            let is_skipped = self.value.epoch == 0 && self.members.values().any(reads);
+            self.value.epoch += 1 + i32::from(is_skipped);
             self.value.topics_hash = hash;
             changes.push((About::Group, Some(self.value.write())));
             if std::mem::take(&mut self.has_old_topics) {

@@ -47,7 +47,7 @@ pub(super) struct Around<'a> {
 #[derive(Default, Debug)]
 pub(super) struct ShareGroup {
     epoch: i32,
-    /// It differs when the partitions to assign do.
+    /// It differs when a topic that members read has other partitions, or when more of these have a state.
     hash: i64,
     target_epoch: i32,
     members: BTreeMap<StrBytes, Member>,
@@ -156,14 +156,16 @@ impl ShareGroup {
 
         let member = self.members.entry(id.clone()).or_default();
         member.expires_ms = around.now_ms + around.rules.session_timeout_ms;
+        // A member with its previous epoch has missed an answer.
+        let mut is_news = epoch != member.epoch || request.subscribed_topic_names.is_some();
         if member.epoch != self.target_epoch {
+            is_news |= member.assigned != member.target;
             (member.previous_epoch, member.epoch) = (epoch, self.target_epoch);
             member.assigned.clone_from(&member.target);
             self.changed.insert(About::Current(id));
         }
         let topics = listed(&member.assigned)
             .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
-        let is_news = epoch != member.epoch || request.subscribed_topic_names.is_some();
         let interval_ms = if self.initializing.is_empty() { i32::MAX } else { SOON_MS };
         Ok(response
             .with_member_epoch(member.epoch)
@@ -223,9 +225,7 @@ impl ShareGroup {
             for number in (0..topic.count()).filter(is_new).collect::<Vec<_>>() {
                 self.begin(topic, number);
             }
-            if let Some(numbers) = self.initialized.get(&topic.id) {
-                (topic.id, numbers).hash(&mut hasher);
-            }
+            (topic.id, topic.count(), self.initialized.get(&topic.id)).hash(&mut hasher);
         }
         let hash = hasher.finish().cast_signed();
         if std::mem::replace(&mut self.hash, hash) != hash || has_changed {
