@@ -419,3 +419,37 @@ fn a_group_has_times_of_its_own() {
         std::thread::sleep(Duration::from_millis(50));
     }
 }
+
+#[test]
+fn a_protocol_that_the_settings_leave_out_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut options, mut properties) = (Options::new(dir.path()), Properties::default());
+    options.listen.set_port(0);
+    properties.set("group.coordinator.rebalance.protocols", "classic").unwrap();
+    assert!(properties.apply(&mut options).unwrap().without_effect.is_empty());
+    let server = Server::start(options).unwrap();
+    let mut client = Client::new(&server);
+    let ids = vec![text("g").into()];
+    let describe = ConsumerGroupDescribeRequest::default().with_group_ids(ids.clone());
+    let describe_streams = StreamsGroupDescribeRequest::default().with_group_ids(ids);
+    let codes = [
+        client.call(&joins("g", "a").with_subscribed_topic_names(Some(Vec::new())), 1).error_code,
+        client.call(&describe, 1).groups[0].error_code,
+        client.call(&StreamsGroupHeartbeatRequest::default(), 0).error_code,
+        client.call(&describe_streams, 0).groups[0].error_code,
+    ];
+    assert_eq!(codes, [Code::UnsupportedVersion.code(); 4]);
+}
+
+#[test]
+fn a_group_stays_in_its_first_epoch_until_a_member_reads_something() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = start(dir.path());
+    let mut client = Client::new(&server);
+    let mut member = Member { id: "a", epoch: 0, parts: Vec::new() };
+    let request = joins("g", "a").with_subscribed_topic_regex(Some(text("t.*")));
+    assert_eq!((member.send(&mut client, &request), member.epoch), (0, 1));
+    make(&mut client, "t1", 3);
+    client::until("it has the topic", || member.beat(&mut client) == 0 && member.count() == 3);
+    assert_eq!(member.epoch, 2);
+}

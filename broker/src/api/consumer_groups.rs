@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::protocols::Protocol;
 use super::{Api, Request, Unreadable, operations};
 use crate::broker::Broker;
 use crate::configs::Assignor;
@@ -28,13 +29,17 @@ const HAS_ID: i16 = 1;
 
 fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
     let body: ConsumerGroupHeartbeatRequest = request.read()?;
+    if !Protocol::Consumer.is_on(broker) {
+        respond(answer, Err(Code::UnsupportedVersion.into()));
+        return Ok(());
+    }
     if let Err(refusal) = check(&body, request.version, &broker.options.group_assignors) {
         respond(answer, Err(refusal));
         return Ok(());
     }
     let access = request.access(broker);
     if let Err(code) = may_read(&access, &body) {
-        respond(answer, Err(Refusal { code, message: "not authorized".to_owned() }));
+        respond(answer, Err(code.into()));
         return Ok(());
     }
     let client_id = request.client_id.unwrap_or_default();
@@ -68,10 +73,7 @@ fn beat(
         Ok(turn) => {
             turn.consumer_heartbeat(&request, from, matches, |result| respond(answer, result));
         }
-        Err(code) => {
-            let message = "the coordinator is not available".to_owned();
-            respond(answer, Err(Refusal { code, message }));
-        }
+        Err(code) => respond(answer, Err(code.into())),
     });
 }
 
@@ -79,7 +81,7 @@ fn respond(answer: Answer, result: Result<ConsumerGroupHeartbeatResponse, Refusa
     answer.send(&result.unwrap_or_else(|refusal| {
         ConsumerGroupHeartbeatResponse::default()
             .with_error_code(refusal.code.code())
-            .with_error_message(Some(StrBytes::from_string(refusal.message)))
+            .with_error_message(refusal.into_message())
     }));
 }
 
@@ -156,10 +158,11 @@ fn describe(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<()
         answer.send(&ConsumerGroupDescribeResponse::default().with_groups(groups));
     });
     let is_asked = request.include_authorized_operations;
+    let is_on = Protocol::Consumer.is_on(broker).then_some(()).ok_or(Code::UnsupportedVersion);
     for (place, id) in request.group_ids.into_iter().enumerate() {
         let (described, access) = (Arc::clone(&described), access.clone());
         broker.groups.run(&id.clone(), move |turn| {
-            let may_know = access.group(Operation::Describe, &id);
+            let may_know = is_on.and(access.group(Operation::Describe, &id));
             let found = may_know.and(turn).map(|turn| turn.describe_consumers(&id));
             let found = found.and_then(|group| knows_topics(&access, group));
             let missing = DescribedGroup::default().with_group_id(id.clone());

@@ -20,6 +20,7 @@ mod operations;
 mod partitions;
 mod produce;
 mod producers;
+mod protocols;
 mod quorum;
 mod quotas;
 mod repeats;

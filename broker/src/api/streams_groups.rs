@@ -4,6 +4,7 @@
 
 use super::Client;
 use super::member::create_as;
+use super::protocols::Protocol;
 use super::{Api, Request, Unreadable, operations, topics};
 use crate::broker::Broker;
 use crate::gather::Gather;
@@ -33,6 +34,10 @@ const NOT_STORED: i8 = 1;
 
 fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
     let body: StreamsGroupHeartbeatRequest = request.read()?;
+    if !Protocol::Streams.is_on(broker) {
+        respond(answer, Err(Code::UnsupportedVersion.into()));
+        return Ok(());
+    }
     let access = request.access(broker);
     let checked = may_read(&access, &body).and_then(|()| check(&body));
     if let Err(refusal) = checked {
@@ -44,10 +49,7 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(
     Arc::clone(&broker).groups.run(&body.group_id.clone(), move |turn| {
         let turn = match turn {
             Ok(turn) => turn,
-            Err(code) => {
-                let message = "the coordinator is not available".to_owned();
-                return respond(answer, Err(Refusal { code, message }));
-            }
+            Err(code) => return respond(answer, Err(code.into())),
         };
         turn.streams_heartbeat(&body, &client_id, &Arc::clone(&client).host, move |beaten| {
             match beaten {
@@ -64,11 +66,15 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(
     Ok(())
 }
 
-fn respond(answer: Answer, result: Result<StreamsGroupHeartbeatResponse, Refusal>) {
+fn respond(answer: Answer, mut result: Result<StreamsGroupHeartbeatResponse, Refusal>) {
+    // Members of version 0 do not report the offsets of their tasks, and Kafka 4.3.1 names no interval for that.
+    if let (0, Ok(response)) = (answer.version(), &mut result) {
+        response.task_offset_interval_ms = 0;
+    }
     answer.send(&result.unwrap_or_else(|refusal| {
         StreamsGroupHeartbeatResponse::default()
             .with_error_code(refusal.code.code())
-            .with_error_message(Some(StrBytes::from_string(refusal.message)))
+            .with_error_message(refusal.into_message())
     }));
 }
 
@@ -200,12 +206,13 @@ fn describe(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<()
         answer.send(&StreamsGroupDescribeResponse::default().with_groups(groups));
     });
     let is_asked = request.include_authorized_operations;
+    let is_on = Protocol::Streams.is_on(broker).then_some(()).ok_or(Code::UnsupportedVersion);
     // Kafka has descriptions of topologies by a plugin alone.
     let description = if request.include_topology_description { NOT_STORED } else { 0 };
     for (place, id) in request.group_ids.into_iter().enumerate() {
         let (described, access) = (Arc::clone(&described), access.clone());
         broker.groups.run(&id.clone(), move |turn| {
-            let may_know = access.group(Operation::Describe, &id);
+            let may_know = is_on.and(access.group(Operation::Describe, &id));
             let found = may_know.and(turn).map(|turn| turn.describe_application(&id));
             let missing = DescribedGroup::default().with_group_id(id.clone());
             let refuse = |code: Code, message: Option<String>| {

@@ -57,6 +57,8 @@ const ROWS: &[Row] = &[
         |o| o.group_migration.name().to_owned(), |o, v| MigrationPolicy::find(v).map(|policy| o.group_migration = policy)),
     row("group.consumer.session.timeout.ms", COUNT, "A member of the consumer protocol is removed after this long without a heartbeat.",
         |o| ms(o.group_consumer_session_timeout), |o, v| put_ms(&mut o.group_consumer_session_timeout, v, 1)),
+    row("group.coordinator.rebalance.protocols", Kind::ListOf(&["classic", "consumer", "share", "streams"]), "The broker refuses groups of the protocols consumer and streams unless they are in this list.",
+        |o| o.group_protocols.join(","), |o, v| v.split(',').map(|name| name.parse().ok()).collect::<Option<_>>().map(|all| o.group_protocols = all)),
     row("group.initial.rebalance.delay.ms", SOME, "A new group of the classic protocol waits this long for more members before it assigns partitions.",
         |o| ms(o.group_initial_rebalance_delay), |o, v| put_ms(&mut o.group_initial_rebalance_delay, v, 1)),
     row("group.max.session.timeout.ms", COUNT, "The longest session timeout that a member of the classic protocol may ask for.",

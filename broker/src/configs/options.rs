@@ -119,6 +119,8 @@ pub struct Options {
     pub(crate) engine_settings: BTreeMap<&'static str, String>,
     /// The assignors that members of the consumer protocol may ask for. Members that ask for none get the first one.
     pub(crate) group_assignors: Vec<Assignor>,
+    /// The protocols that groups may use (`group.coordinator.rebalance.protocols`).
+    pub(crate) group_protocols: Vec<String>,
     /// Settings of groups of Kafka Streams (`group.streams.…`).
     pub(crate) streams: StreamsRules,
     /// Settings of share groups (`group.share.…`).
@@ -172,6 +174,7 @@ impl Options {
             topic_defaults: Defaults::default(),
             engine_settings: BTreeMap::new(),
             group_assignors: Assignor::ALL.to_vec(),
+            group_protocols: ["classic", "consumer", "streams"].map(str::to_owned).into(),
             streams: StreamsRules::default(),
             shares: ShareRules::default(),
             group_migration: MigrationPolicy::default(),

@@ -77,6 +77,10 @@ impl Groups {
         group: &str,
         task: impl FnOnce(Result<&mut Turn<'_>, Code>) + Send + 'static,
     ) {
+        // A member of a cluster does not make the topic. This code has the client look for its coordinator, and the controllers make it then.
+        if self.context.member.is_some() && self.coordinators().is_empty() {
+            return task(Err(Code::NotCoordinator));
+        }
         let group = group.to_owned();
         self.make(move |coordinators| {
             let coordinator = coordinators

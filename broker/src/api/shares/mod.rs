@@ -12,6 +12,7 @@ mod fetch;
 mod offsets;
 mod verdicts;
 
+use super::protocols::Protocol;
 use super::{Api, Request, Unreadable, operations};
 use crate::broker::Broker;
 use crate::gather::Gather;
@@ -77,11 +78,7 @@ fn is_id(text: &str) -> bool {
 
 /// Whether a client may do this with a share group.
 fn may(broker: &Broker, access: &Access, operation: Operation, group: &str) -> Result<(), Refusal> {
-    if broker
-        .member
-        .as_ref()
-        .is_some_and(|member| !member.image().features.contains_key("share.version"))
-    {
+    if !Protocol::Share.is_on(broker) {
         return Err(Refusal {
             code: Code::UnsupportedVersion,
             message: "the cluster has share.version=0".to_owned(),
@@ -99,9 +96,7 @@ fn invalid(why: &str) -> Refusal {
 macro_rules! refused {
     ($response:expr, $refusal:expr) => {{
         let refusal: crate::groups::Refusal = $refusal;
-        $response
-            .with_error_code(refusal.code.code())
-            .with_error_message(Some(refusal.message.into()))
+        $response.with_error_code(refusal.code.code()).with_error_message(refusal.into_message())
     }};
 }
 use refused;

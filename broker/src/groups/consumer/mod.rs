@@ -53,6 +53,23 @@ pub(crate) struct Refusal {
     pub(crate) message: String,
 }
 
+impl Refusal {
+    /// The message for a response. Without one, clients show their own text for the code.
+    pub(crate) fn into_message(self) -> Option<StrBytes> {
+        (!self.message.is_empty()).then(|| StrBytes::from_string(self.message))
+    }
+}
+
+impl From<Code> for Refusal {
+    fn from(code: Code) -> Refusal {
+        let message = match code {
+            Code::GroupAuthorizationFailed | Code::TopicAuthorizationFailed => "not authorized",
+            _ => "",
+        };
+        Refusal { code, message: message.to_owned() }
+    }
+}
+
 /// What is around a group.
 pub(super) struct Around<'a> {
     pub(super) now: Now,

@@ -288,13 +288,3 @@ impl Turn<'_> {
         );
     }
 }
-
-impl From<Code> for Refusal {
-    fn from(code: Code) -> Refusal {
-        let message = match code {
-            Code::GroupAuthorizationFailed | Code::TopicAuthorizationFailed => "not authorized",
-            _ => "the coordinator is not available",
-        };
-        Refusal { code, message: message.to_owned() }
-    }
-}
