@@ -23,7 +23,12 @@ import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.message.ShareAcknowledgeRequestData;
+import org.apache.kafka.common.message.ShareFetchRequestData;
+import org.apache.kafka.common.requests.ShareAcknowledgeRequest;
+import org.apache.kafka.common.requests.ShareFetchRequest;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** Scenarios of share groups. The group "jobs" reads the topic "jobs". */
@@ -83,6 +88,7 @@ public class Queues {
         cluster.start().create("jobs", 1);
         configure(cluster, "jobs", "share.delivery.count.limit", "10");
         fill(cluster, "jobs", 0, count);
+        if (cluster.brokers.size() > 1) askFollower(cluster);
         var events = cluster.work.resolve("events");
         var command = new ProcessBuilder(cluster.brokers.getFirst().java("-Dlog4j2.level=OFF", "Queues", Cluster.addresses(cluster.brokers)));
         command.redirectErrorStream(true).redirectOutput(ProcessBuilder.Redirect.appendTo(events.toFile()));
@@ -105,6 +111,26 @@ public class Queues {
         }
         Main.until("all records are done", () -> lag(cluster) == 0);
         judge(java.nio.file.Files.readAllLines(events), count);
+    }
+
+    /** A broker that does not lead the partition names the leader and its address, in its answers to a fetch and to an acknowledgement. */
+    private static void askFollower(Cluster cluster) throws Exception {
+        Node leader = cluster.brokers.getFirst();
+        var id = cluster.admin.describeTopics(List.of("jobs")).allTopicNames().get().get("jobs").topicId();
+        var fetch = new ShareFetchRequestData().setGroupId("jobs").setMemberId(Uuid.randomUuid().toString()).setMaxRecords(1).setBatchSize(1);
+        fetch.topics().add(new ShareFetchRequestData.FetchTopic().setTopicId(id));
+        fetch.topics().find(id).partitions().add(new ShareFetchRequestData.FetchPartition());
+        var accept = new ShareAcknowledgeRequestData.AcknowledgementBatch().setAcknowledgeTypes(List.of(ACCEPT.id));
+        var verdicts = new ShareAcknowledgeRequestData().setGroupId("jobs").setMemberId(fetch.memberId()).setShareSessionEpoch(1);
+        verdicts.topics().add(new ShareAcknowledgeRequestData.AcknowledgeTopic().setTopicId(id));
+        verdicts.topics().find(id).partitions().add(new ShareAcknowledgeRequestData.AcknowledgePartition().setAcknowledgementBatches(List.of(accept)));
+        try (var socket = new java.net.Socket("127.0.0.1", cluster.brokers.getLast().port)) {
+            for (var request : List.of(new ShareFetchRequest(fetch, (short) 2), new ShareAcknowledgeRequest(verdicts, (short) 2))) {
+                String answer = Wire.call(socket, request, () -> {}).data().toString();
+                boolean names = answer.contains("leaderId=" + leader.id + ",") && answer.contains("host='127.0.0.1', port=" + leader.port);
+                Main.check(names, "a follower does not name the leader: " + answer);
+            }
+        }
     }
 
     /** A lock ends with its worker or its broker, so a record may go to a second worker only if a kill lies between. */

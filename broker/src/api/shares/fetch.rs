@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::leaders::Leaders;
 use super::verdicts::{FIRST, LAST, Place, Sender, verdicts_of};
 use super::{invalid, refused};
 use crate::api::{Client, Request, Unreadable, charge};
@@ -11,11 +12,12 @@ use crate::net::{Answer, Response};
 use crate::security::Direction;
 use crate::shares::{Queue, Taken, Waiter, Wish};
 use crate::sync::Mutex;
-use bytes::BufMut;
+use bytes::{BufMut, BytesMut};
 use loglane::{Lease, Uuid};
+use loglane_protocol::messages::share_acknowledge_response::{LeaderIdAndEpoch, NodeEndpoint};
 use loglane_protocol::messages::share_fetch_response::AcquiredRecords;
 use loglane_protocol::messages::{ApiKey, ShareFetchRequest, ShareFetchResponse};
-use loglane_protocol::{Message as _, ResponseError as Code, StrBytes};
+use loglane_protocol::{Message as _, StrBytes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -43,8 +45,6 @@ struct Fetch {
 struct Found {
     code: i16,
     code_of_verdicts: i16,
-    /// The broker that leads the partition instead of this one, and its epoch.
-    leader: Option<[i32; 2]>,
     lease: Option<Lease>,
     locked: Vec<AcquiredRecords>,
 }
@@ -125,12 +125,6 @@ impl Fetch {
         self.found.values().flat_map(BTreeMap::values)
     }
 
-    fn leader_of(&self, (topic, number): Place) -> Option<[i32; 2]> {
-        let image = self.sender.broker.member.as_ref()?.image();
-        let partition = image.topics.by_id(&topic)?.partitions.get(&number)?;
-        Some([partition.leader.0, partition.leader_epoch])
-    }
-
     fn find_queues(&mut self, wanted: &[Place]) {
         for place in wanted {
             match self.sender.queue(*place) {
@@ -171,12 +165,7 @@ impl Fetch {
                     is_on_disk = true;
                     break;
                 }
-                Err(code) => {
-                    let leader =
-                        self.leader_of(place).filter(|_| code == Code::NotLeaderOrFollower);
-                    let found = self.of(place);
-                    (found.code, found.leader) = (code.code(), leader);
-                }
+                Err(code) => self.of(place).code = code.code(),
             }
         }
         if is_on_disk && wish.records == self.wish.records {
@@ -219,8 +208,13 @@ impl Fetch {
         );
         let mut response =
             self.answer.start(ShareFetchResponse::header_version(self.answer.version()));
-        match write(&mut response, throttle_ms, self.sender.lock_ms(), self.found) {
-            Ok(()) => self.answer.send_response(response),
+        let image = self.sender.broker.member.as_ref().map(|member| member.image());
+        let mut leaders = Leaders::new(image.as_deref());
+        match write(&mut response, throttle_ms, self.sender.lock_ms(), self.found, &mut leaders) {
+            Ok(()) => {
+                write_end(response.bytes(), &leaders.endpoints(&self.client.endpoint.name));
+                self.answer.send_response(response);
+            }
             // The answer is dropped, which ends the connection and releases the records.
             Err(error) => tracing::error!(%error, "cannot write the response to a share fetch"),
         }
@@ -243,6 +237,7 @@ fn write(
     throttle_ms: i32,
     lock_ms: i32,
     found: BTreeMap<Uuid, BTreeMap<i32, Found>>,
+    leaders: &mut Leaders<'_>,
 ) -> loglane::Result<()> {
     let bytes = response.bytes();
     bytes.put_i32(throttle_ms);
@@ -253,24 +248,46 @@ fn write(
     for (topic, partitions) in found {
         response.bytes().put_slice(topic.as_bytes());
         put_varint(response.bytes(), partitions.len() + 1);
-        partitions
-            .into_iter()
-            .try_for_each(|(number, found)| write_partition(response, number, found))?;
+        for (number, found) in partitions {
+            let leader = leaders.of((topic, number), &[found.code, found.code_of_verdicts]);
+            write_partition(response, number, found, &leader)?;
+        }
         response.bytes().put_u8(NONE);
     }
-    put_varint(response.bytes(), 1); // no addresses of other leaders
-    response.bytes().put_u8(NONE);
     Ok(())
 }
 
-fn write_partition(response: &mut Response, number: i32, found: Found) -> loglane::Result<()> {
+/// Writes the addresses of other leaders, which end the response.
+fn write_end(bytes: &mut BytesMut, endpoints: &[NodeEndpoint]) {
+    let put_text = |bytes: &mut BytesMut, text: Option<&StrBytes>| {
+        put_varint(bytes, text.map_or(0, |text| text.len() + 1));
+        bytes.put_slice(text.map_or(&[], |text| text.as_bytes()));
+    };
+    put_varint(bytes, endpoints.len() + 1);
+    for endpoint in endpoints {
+        bytes.put_i32(endpoint.node_id.0);
+        put_text(bytes, Some(&endpoint.host));
+        bytes.put_i32(endpoint.port);
+        put_text(bytes, endpoint.rack.as_ref());
+        bytes.put_u8(NONE);
+    }
+    bytes.put_u8(NONE);
+}
+
+fn write_partition(
+    response: &mut Response,
+    number: i32,
+    found: Found,
+    leader: &LeaderIdAndEpoch,
+) -> loglane::Result<()> {
     let bytes = response.bytes();
     bytes.put_i32(number);
     for code in [found.code, found.code_of_verdicts] {
         bytes.put_i16(code);
         bytes.put_u8(NONE);
     }
-    found.leader.unwrap_or([-1, -1]).into_iter().for_each(|number| bytes.put_i32(number));
+    bytes.put_i32(leader.leader_id);
+    bytes.put_i32(leader.leader_epoch);
     bytes.put_u8(NONE);
     put_varint(
         bytes,

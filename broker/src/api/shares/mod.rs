@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `verdicts.rs` | sessions, and what workers say of their records |
 //! | `fetch.rs` | records for workers |
+//! | `leaders.rs` | where a worker finds a partition that has moved |
 //! | `offsets.rs` | tools show, reset and delete offsets |
 
 #![forbid(unsafe_code)]
 
 mod fetch;
+mod leaders;
 mod offsets;
 mod verdicts;
 

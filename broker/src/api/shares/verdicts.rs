@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::leaders::Leaders;
 use super::{invalid, is_id, may, number, refused};
 use crate::api::{Request, Unreadable};
 use crate::broker::Broker;
@@ -15,7 +16,7 @@ use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::share_acknowledge_response::{
-    LeaderIdAndEpoch, PartitionData, ShareAcknowledgeTopicResponse,
+    PartitionData, ShareAcknowledgeTopicResponse,
 };
 use loglane_protocol::messages::{GroupId, ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use std::sync::Arc;
@@ -145,8 +146,13 @@ pub(super) fn handle(
             } else {
                 0
             });
-            sender.acknowledge(verdicts_of!(request.topics), epoch, |codes| {
-                answer.send(&response.with_responses(topics(&codes)))
+            let (member, client) = (broker.member.clone(), from.client);
+            sender.acknowledge(verdicts_of!(request.topics), epoch, move |codes| {
+                let image = member.map(|member| member.image());
+                let mut leaders = Leaders::new(image.as_deref());
+                let response = response.with_responses(topics(&codes, &mut leaders));
+                answer
+                    .send(&response.with_node_endpoints(leaders.endpoints(&client.endpoint.name)));
             });
         }
         Err(refusal) => answer.send(&refused!(response, refusal)),
@@ -154,15 +160,15 @@ pub(super) fn handle(
     Ok(())
 }
 
-fn topics(codes: &[(Place, i16)]) -> Vec<ShareAcknowledgeTopicResponse> {
-    let partition = |&((_, partition_index), error_code): &(Place, i16)| {
-        let current_leader = LeaderIdAndEpoch { leader_id: -1, leader_epoch: -1 };
-        PartitionData { partition_index, error_code, error_message: None, current_leader }
+fn topics(codes: &[(Place, i16)], leaders: &mut Leaders<'_>) -> Vec<ShareAcknowledgeTopicResponse> {
+    let mut partition = |&(place, error_code): &(Place, i16)| {
+        let current_leader = leaders.of(place, &[error_code]);
+        PartitionData { partition_index: place.1, error_code, error_message: None, current_leader }
     };
     let topics = codes.chunk_by(|(a, _), (b, _)| a.0 == b.0).filter_map(|all| {
         Some(ShareAcknowledgeTopicResponse {
             topic_id: all.first()?.0.0,
-            partitions: all.iter().map(partition).collect(),
+            partitions: all.iter().map(&mut partition).collect(),
         })
     });
     topics.collect()
