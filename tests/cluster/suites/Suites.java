@@ -68,6 +68,7 @@ public class Suites {
         try (var cluster = new Cluster(work, (Main.env("KIND", "loglane") + " ").repeat(brokers).split(" "))) {
             // Kafka's tests count brokers from 0.
             cluster.brokers.addFirst(new Node(work, 0, cluster.brokers.removeLast().kind));
+            if (cluster.controllers.isEmpty() && Main.env("CONTROLLER", "own").equals("apart")) cluster.controllers.add(new Node(work, 100, "java"));
             cluster.settings.put("min.insync.replicas", 1);
             cluster.settings.remove("group.initial.rebalance.delay.ms");
             // Loglane assigns partitions at once. Kafka runs these tests both with and without a pause between assignments.

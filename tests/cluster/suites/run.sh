@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Runs test classes of Apache Kafka 4.3.1 against brokers in processes of their own. Each test gets a new cluster.
 # usage: run.sh CLASS[#PATTERN]...        such as org.apache.kafka.clients.consumer.ShareConsumerTest or kafka.server.JoinGroupRequestTest
-# Environment: PROGRAM=target/debug/loglane, KIND=loglane (or java), AT_ONCE=4, WORK=target/cluster/suites
+# Environment: PROGRAM=target/debug/loglane, KIND=loglane (or java), AT_ONCE=4, WORK=target/cluster/suites,
+#              CONTROLLER=own (with `apart` a single broker is a member of a cluster, too)
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
-[ $# -gt 0 ] || { sed -n '2,4s/^# //p' tests/cluster/suites/run.sh >&2; exit 2; }
+[ $# -gt 0 ] || { sed -n '2,5s/^# //p' tests/cluster/suites/run.sh >&2; exit 2; }
 skip() { echo "suites: $1" >&2; exit 3; }
 . bindings/java/jdk.sh
 export PROGRAM=${PROGRAM:-${CARGO_TARGET_DIR:-target}/debug/loglane}
