@@ -262,7 +262,9 @@ impl<'a> Check<'a> {
                 walked => walked?,
             };
             let Some(mut walked) = walked else { return Ok(Look::Stopped) };
-            if !walked.found.findings.is_empty() && self.is_mended_next()? {
+            if !walked.found.findings.is_empty()
+                && (self.is_mended_next()? || self.is_going(base)?)
+            {
                 let indexes = walked.found.findings.iter_mut().filter(|f| f.offsets.is_none());
                 indexes.for_each(|found| {
                     (found.severity, found.advice) = (Severity::Note, NEXT_OPEN);
@@ -274,7 +276,7 @@ impl<'a> Check<'a> {
             if !damage.is_empty() && (id.is_none() || self.log_id(base)? != id) {
                 return Ok(Look::Replaced);
             }
-            // After a truncation it may be the active segment, whose index files may lag.
+            // After a truncation it may be the active segment, which may end in reserved space.
             let is_last = || Ok::<_, Error>(self.bases()?.last() == Some(&base));
             if !damage.is_empty() && in_use && next_base.is_some() && is_last()? {
                 return Ok(Look::Replaced);
@@ -293,6 +295,13 @@ impl<'a> Check<'a> {
     fn is_mended_next(&self) -> Result<bool> {
         let swaps = self.names()?.iter().any(|name| name.ends_with(names::SWAP));
         Ok(swaps || matches!(intent::read(self.disk.as_ref(), self.dir)?, intent::Found::Intent(_)))
+    }
+
+    /// True while a segment is being deleted: its index files are renamed before its log.
+    fn is_going(&self, base: i64) -> Result<bool> {
+        let (index, names) = (format!("{base:020}{}", names::INDEX), self.names()?);
+        let is_renamed = |name: &String| name.starts_with(&index) && name.ends_with(names::DELETED);
+        Ok(!names.contains(&index) && names.iter().any(is_renamed))
     }
 
     /// Which file the log of a segment is; `None` if it is gone.

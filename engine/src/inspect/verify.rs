@@ -148,29 +148,46 @@ mod tests {
     use super::*;
     use crate::{AppendOptions, Config, Engine};
 
-    #[test]
-    fn a_segment_that_becomes_the_last_one_during_the_check_needs_no_index_files() {
+    /// Checks a log of three sealed segments, and runs `change` on it when the check has begun. Returns what is reported as damage.
+    fn damage_beside(change: impl FnOnce(&crate::Partition, &Path)) -> Vec<Finding> {
         let dir = tempfile::tempdir().unwrap();
         let engine = Engine::open(Config::new(dir.path())).unwrap();
         let partition = engine.create_topic("t", 1).unwrap().remove(0);
-        let append = || partition.append_records(["value"], AppendOptions::default()).unwrap();
         for _ in 0..3 {
-            append();
+            partition.append_records(["value"], AppendOptions::default()).unwrap();
             partition.roll().unwrap();
         }
-        let mut is_first = true;
+        let (folder, mut change) = (dir.path().join("t-0"), Some(change));
         let mut progress = |_| {
-            if std::mem::take(&mut is_first) {
-                partition.truncate(Offset(0)).unwrap();
-                append();
-                partition.roll().unwrap();
-                append();
-            }
+            change.take().into_iter().for_each(|change| change(&partition, &folder));
             true
         };
-        let found = verify_partition(&dir.path().join("t-0"), State::InUse, &mut progress).unwrap();
-        assert!(found.findings.iter().all(|one| one.severity == Severity::Note), "{found:?}");
-        assert_eq!(found.segments, 2);
+        let mut found = verify_partition(&folder, State::InUse, &mut progress).unwrap().findings;
+        found.retain(|finding| finding.severity == Severity::Damage);
+        found
+    }
+
+    #[test]
+    fn a_segment_that_a_truncation_makes_the_last_one_may_end_in_reserved_space() {
+        let damage = damage_beside(|partition, folder| {
+            partition.truncate(Offset(1)).unwrap();
+            partition.roll().unwrap();
+            partition.append_records(["value"], AppendOptions::default()).unwrap();
+            let log = folder.join("00000000000000000001.log");
+            std::fs::File::options().write(true).open(log).unwrap().set_len(4096).unwrap();
+        });
+        assert_eq!(damage, []);
+    }
+
+    #[test]
+    fn a_missing_index_is_damage_unless_its_segment_is_being_deleted() {
+        for (name, damaged) in [("00000000000000000001.index.deleted", 0), ("other", 1)] {
+            let damage = damage_beside(|_, folder| {
+                std::fs::rename(folder.join("00000000000000000001.index"), folder.join(name))
+                    .unwrap();
+            });
+            assert_eq!(damage.len(), damaged, "{damage:?}");
+        }
     }
 
     #[test]
