@@ -33,8 +33,8 @@ impl<'a> NewRecord<'a> {
 
     /// The same with its time, if it has none yet.
     #[must_use]
-    pub(crate) fn dated(self, now_ms: i64) -> NewRecord<'a> {
-        let timestamp = if self.timestamp == NewRecord::NOW { now_ms } else { self.timestamp };
+    pub(crate) fn dated(self, now_ms: impl FnOnce() -> i64) -> NewRecord<'a> {
+        let timestamp = if self.timestamp == NewRecord::NOW { now_ms() } else { self.timestamp };
         NewRecord { timestamp, ..self }
     }
 }

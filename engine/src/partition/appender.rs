@@ -136,7 +136,7 @@ impl Appender {
             return Cow::Borrowed(records);
         }
         let now_ms = self.partition.terms().clock.now_ms();
-        records.iter().map(|record| record.dated(now_ms)).collect()
+        records.iter().map(|record| record.dated(|| now_ms)).collect()
     }
 
     /// How many records were handed over.

@@ -96,8 +96,7 @@ impl Partition {
     ) -> Result<()> {
         let now_ms = LazyCell::new(|| self.terms().clock.now_ms());
         for record in records {
-            let NewRecord { timestamp, key, value, headers } = record.into();
-            let timestamp = if timestamp == NewRecord::NOW { *now_ms } else { timestamp };
+            let NewRecord { timestamp, key, value, headers } = record.into().dated(|| *now_ms);
             builder
                 .append(timestamp, key, value, headers)
                 .map_err(|fault| self.invalid(0, fault))?;
