@@ -128,9 +128,8 @@ fn topics_of(request: &StreamsGroupHeartbeatRequest) -> impl Iterator<Item = &st
 }
 
 fn may_read(access: &Access, request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
-    let denied = |code| Refusal { code, message: "not authorized".to_owned() };
     let invalid = |message| Refusal { code: Code::StreamsInvalidTopology, message };
-    access.group(Operation::Read, &request.group_id).map_err(denied)?;
+    access.group(Operation::Read, &request.group_id)?;
     for name in topics_of(request) {
         if is_internal(name) {
             return Err(invalid(format!(
@@ -140,7 +139,7 @@ fn may_read(access: &Access, request: &StreamsGroupHeartbeatRequest) -> Result<(
         topics::check_name(name).map_err(|(_, why)| invalid(why.unwrap_or_default()))?;
     }
     let mut topics = topics_of(request);
-    topics.try_for_each(|name| access.topic(Operation::Describe, name)).map_err(denied)
+    topics.try_for_each(|name| access.topic(Operation::Describe, name)).map_err(Refusal::from)
 }
 
 /// Whether a request makes sense, whatever the group.
