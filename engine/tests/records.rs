@@ -75,10 +75,10 @@ fn the_settings_of_a_topic_hold_for_a_stream_of_small_appends() {
         ("message.timestamp.after.max.ms", "1000", NewRecord { timestamp: 1 << 42, ..fits }),
     ];
     for (name, value, wrong) in cases {
-        // A late record would make the log roll, which no small append does.
+        // The segment lives so long that the late record causes no roll, which would send it the long way.
         let settings = SettingsChange::new().segment_ms(1 << 50).set(name, value).unwrap();
         let partition = engine.create_topic_with(name, 1, &settings).unwrap().remove(0);
-        // So many that the end of the segment gets mapped.
+        // The engine maps the end of the segment after the first of these appends.
         for number in 0..20_000 {
             let appended = partition.append_records([fits], AppendOptions::default());
             assert_eq!(appended.unwrap().base_offset, Offset(number));
@@ -91,7 +91,9 @@ fn the_settings_of_a_topic_hold_for_a_stream_of_small_appends() {
 fn an_iterator_of_records_may_append_records_itself() {
     let dir = tempfile::tempdir().unwrap();
     let (_engine, partition) = one(Config::new(dir.path()));
-    let append = |_: &&str| drop(partition.append_records(["inner"], AppendOptions::default()));
+    let append = |_: &&str| {
+        partition.append_records(["inner"], AppendOptions::default()).unwrap();
+    };
     for _ in 0..2 {
         partition
             .append_records(["a", "b"].into_iter().inspect(append), AppendOptions::default())

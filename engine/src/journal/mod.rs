@@ -203,8 +203,8 @@ impl Journal {
         }));
     }
 
-    /// The files it should get, if any: the first ones, and as many again when no file is free for a while. A few partitions are synced soon after
-    /// a file is full, and need no more files, whose zeros would take the disk from frames.
+    /// Returns the files that it should get: the first ones, and as many again when no file is free for a while. A few partitions are synced soon
+    /// after a file is full, and need no more files, whose zeros would take the disk from frames.
     pub(crate) fn order(&self) -> Option<JournalOrder> {
         let have = u16::try_from(self.files.len()).unwrap_or(u16::MAX);
         let file_bytes = self.files.first().map(|file| file.bytes);
