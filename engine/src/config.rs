@@ -234,7 +234,8 @@ pub struct PartitionConfig {
     /// The time from which the age of a segment counts.
     pub retention_clock: RetentionClock,
     /// Whether old records are deleted, compacted, or both (`cleanup.policy`). With compaction every record
-    /// that a leader appends must have a key. Default: [`CleanupPolicy::Delete`].
+    /// that a leader appends must have a key. By name it may also be `none`, or empty as in Kafka: then all records
+    /// stay, whatever the limits are. Default: [`CleanupPolicy::Delete`].
     pub cleanup_policy: CleanupPolicy,
     /// A log is compacted in the background when this part of it is new since the last time
     /// (`min.cleanable.dirty.ratio`). 0 to 1, default 0.5.

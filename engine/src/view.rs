@@ -261,7 +261,7 @@ impl PartitionView {
     /// rest. The process that writes may have other defaults.
     #[must_use]
     pub fn config(&self) -> PartitionConfig {
-        self.source.settings_of(&self.name, self.topic_id()).config
+        self.source.settings_of(&self.name, self.topic_id()).to_config()
     }
 
     /// As [`crate::Partition::stored_settings`].

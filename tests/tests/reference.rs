@@ -92,7 +92,8 @@ fn reference() -> String {
     );
     let mut docs = documented("config.rs", "pub struct PartitionConfig");
     docs.extend(documented("config/partition.rs", "pub(crate) struct PartitionSettings"));
-    docs.remove("config");
+    // These fields are no settings.
+    docs.retain(|name, _| !["awaits_defaults", "config", "has_no_policy"].contains(&name.as_str()));
     let kept = docs.remove("kept").unwrap();
     for (name, docs) in docs {
         writeln!(out, "| `{name}` | {docs} |").unwrap();

@@ -144,6 +144,10 @@ pub(crate) fn set(config: &mut PartitionConfig, name: &str, value: &str) -> Resu
     }
     let mut settings = PartitionSettings::from(config.clone());
     (key.set)(&mut settings, value).map_err(|reason| Error::Config { key: key.name, reason })?;
+    if settings.has_no_policy {
+        let reason = "PartitionConfig has no value for none: use SettingsChange or EngineOptions";
+        return Err(Error::Config { key: key.name, reason: reason.into() });
+    }
     *config = settings.config;
     Ok(())
 }

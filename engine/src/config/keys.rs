@@ -52,6 +52,11 @@ pub(crate) const KEYS: &[Key] = &[
         get: |o| o.more.chores_thread.to_string(),
         set: |o, v| put(&mut o.more.chores_thread, flag(v)),
     },
+    Key {
+        name: "cleanup_waits_for_defaults",
+        get: |o| o.more.cleanup_waits_for_defaults.to_string(),
+        set: |o, v| put(&mut o.more.cleanup_waits_for_defaults, flag(v)),
+    },
     plain!("compaction_bytes_per_s", config.compaction_bytes_per_s),
     plain!("compaction_interval_ms", config.compaction_interval_ms),
     plain!("compaction_memory_bytes", config.compaction_memory_bytes),

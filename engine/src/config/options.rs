@@ -42,6 +42,8 @@ pub(crate) struct MoreOptions {
     pub(crate) lock_wait_ms: u64,
     /// If true, a host that polls leaves recovery, retention and similar work to a thread of the engine.
     pub(crate) chores_thread: bool,
+    /// If true, retention and compaction in the background leave a topic alone until the host has given its defaults.
+    pub(crate) cleanup_waits_for_defaults: bool,
 }
 
 impl EngineOptions {
@@ -65,6 +67,15 @@ impl EngineOptions {
     #[must_use]
     pub fn chores_thread(mut self, has_one: bool) -> EngineOptions {
         self.more.chores_thread = has_one;
+        self
+    }
+
+    /// For a host that learns the settings of its topics after the open, such as a broker from its controllers: what is
+    /// stored may be out of date by then. Retention and compaction in the background leave each topic alone until
+    /// [`crate::Engine::set_topic_defaults`] has named it. Default false.
+    #[must_use]
+    pub fn cleanup_waits_for_defaults(mut self, waits: bool) -> EngineOptions {
+        self.more.cleanup_waits_for_defaults = waits;
         self
     }
 
@@ -112,6 +123,7 @@ impl EngineOptions {
     fn of_partitions(&self) -> PartitionSettings {
         let mut partition = PartitionSettings::from(self.config.partition.clone());
         self.partitions.apply(&mut partition);
+        partition.awaits_defaults = self.more.cleanup_waits_for_defaults;
         partition
     }
 }

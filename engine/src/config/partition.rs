@@ -16,6 +16,13 @@ use std::ops::{Deref, DerefMut};
 pub(crate) struct PartitionSettings {
     /// The settings that have a field there.
     pub(crate) config: PartitionConfig,
+    /// The host has not given the defaults of the topic yet ([`crate::EngineOptions::cleanup_waits_for_defaults`]).
+    pub(crate) awaits_defaults: bool,
+    /// While this is set, retention deletes nothing and the background compacts nothing. It is one word that says why, such
+    /// as the name of a setting that the host cannot serve. Default `none`.
+    pub(crate) cleanup_paused_by: Option<String>,
+    /// `cleanup_policy` is `none`, which [`CleanupPolicy`] has no variant for. The field of `config` is `Delete` then.
+    pub(crate) has_no_policy: bool,
     /// How a leader compresses the records that it appends (`compression.type`): `uncompressed`, `gzip`,
     /// `snappy`, `lz4`, `zstd`, or `producer` (default), which leaves them as they are. Records from a file
     /// or a socket stay as they are too, and so does an uncompressed batch of more than 16 MiB.
@@ -37,6 +44,25 @@ pub(crate) struct PartitionSettings {
 }
 
 impl PartitionSettings {
+    /// False if the engine must neither delete nor compact by itself, whatever the limits are.
+    pub(crate) fn is_cleaned(&self) -> bool {
+        !self.has_no_policy && !self.awaits_defaults && self.cleanup_paused_by.is_none()
+    }
+
+    /// The settings as a config. Limits that do not hold are not among them.
+    pub(crate) fn to_config(&self) -> PartitionConfig {
+        let config = self.config.clone();
+        if self.is_cleaned() {
+            return config;
+        }
+        PartitionConfig {
+            retention_ms: None,
+            retention_bytes: None,
+            retention_records: None,
+            ..config
+        }
+    }
+
     /// Earliest and latest timestamp that a record may have now; `None` if any will do.
     pub(crate) fn timestamps(&self, now_ms: impl FnOnce() -> i64) -> Option<(i64, i64)> {
         let (before, after) =
@@ -63,7 +89,8 @@ impl PartitionSettings {
     /// True if a log of this size is at a limit, or over it.
     pub(crate) fn is_oversized(&self, bytes: u64, records: u64) -> bool {
         let is_at = |limit: Option<u64>, size: u64| limit.is_some_and(|limit| size >= limit);
-        self.cleanup_policy != CleanupPolicy::Compact
+        self.is_cleaned()
+            && self.cleanup_policy != CleanupPolicy::Compact
             && (is_at(self.retention_bytes, bytes) || is_at(self.retention_records, records))
     }
 

@@ -4,7 +4,7 @@
 #![forbid(unsafe_code)]
 
 use super::change::limit_text;
-use super::{HighWatermark, PartitionSettings, RetentionClock};
+use super::{CleanupPolicy, HighWatermark, PartitionSettings, RetentionClock};
 use crate::format::{Codec, TimestampType};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -40,10 +40,16 @@ pub(crate) const KEYS: &[Key] = &[
         set: |c, v| put(&mut c.batch_bytes_max, number(v)),
     },
     Key {
+        name: "cleanup_paused_by",
+        kafka: "",
+        get: |c| c.cleanup_paused_by.clone().unwrap_or_else(|| NONE.into()),
+        set: |c, v| put(&mut c.cleanup_paused_by, word(v)),
+    },
+    Key {
         name: "cleanup_policy",
         kafka: "cleanup.policy",
-        get: |c| c.cleanup_policy.to_string(),
-        set: |c, v| put(&mut c.cleanup_policy, v.parse()),
+        get: |c| if c.has_no_policy { NONE.into() } else { c.cleanup_policy.to_string() },
+        set: set_policy,
     },
     kept!("compression.gzip.level", "-1", |v| whole(v, -1..=9)),
     kept!("compression.lz4.level", "9", |v| whole(v, 1..=17)),
@@ -86,6 +92,7 @@ pub(crate) const KEYS: &[Key] = &[
     kept!("leader.replication.throttled.replicas", "", replicas),
     kept!("local.retention.bytes", "-2", |v| whole(v, -2..=i64::MAX)),
     kept!("local.retention.ms", "-2", |v| whole(v, -2..=i64::MAX)),
+    kept!("max.decompressed.message.bytes", "2147483639", |v| whole(v, 1..=2_147_483_639)),
     Key {
         name: "max_compaction_lag_ms",
         kafka: "max.compaction.lag.ms",
@@ -130,6 +137,8 @@ pub(crate) const KEYS: &[Key] = &[
         get: |c| c.producer_id_expiration_ms.to_string(),
         set: |c, v| put(&mut c.producer_id_expiration_ms, number(v)),
     },
+    kept!("remote.copy.lag.bytes", "-1", |v| whole(v, -1..=i64::MAX)),
+    kept!("remote.copy.lag.ms", "0", |v| whole(v, -1..=i64::MAX)),
     kept!("remote.log.copy.disable", "false", truth),
     kept!("remote.log.delete.on.disable", "false", truth),
     kept!("remote.storage.enable", "false", truth),
@@ -216,6 +225,27 @@ pub(crate) fn limit<T: FromStr>(text: &str) -> Result<Option<T>, String> {
     match text {
         "none" | "-1" => Ok(None),
         text => text.parse().map(Some).map_err(|_| format!("{text:?} is not a number or \"none\"")),
+    }
+}
+
+/// The value of a setting that is switched off.
+const NONE: &str = "none";
+/// The longest word that says why cleanup is paused.
+const WORD_BYTES_MAX: usize = 1024;
+
+/// Kafka writes an empty list for a topic that is neither deleted from nor compacted.
+fn set_policy(settings: &mut PartitionSettings, text: &str) -> Result<(), String> {
+    let is_none = text.is_empty() || text == NONE;
+    settings.cleanup_policy = if is_none { CleanupPolicy::Delete } else { text.parse()? };
+    settings.has_no_policy = is_none;
+    Ok(())
+}
+
+fn word(text: &str) -> Result<Option<String>, String> {
+    let fits = (1..=WORD_BYTES_MAX).contains(&text.len());
+    match fits && text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        true => Ok((text != NONE).then(|| text.to_owned())),
+        false => Err(format!("{text:?} is not one word of at most {WORD_BYTES_MAX} ASCII letters")),
     }
 }
 
@@ -334,8 +364,11 @@ mod tests {
             ("leader.replication.throttled.replicas", "0:1,1:1"),
             ("local.retention.bytes", "-1"),
             ("local.retention.ms", "19"),
+            ("max.decompressed.message.bytes", "22"),
             ("min.insync.replicas", "2"),
             ("preallocate", "true"),
+            ("remote.copy.lag.bytes", "20"),
+            ("remote.copy.lag.ms", "21"),
             ("remote.log.copy.disable", "true"),
             ("remote.log.delete.on.disable", "true"),
             ("remote.storage.enable", "true"),
@@ -343,6 +376,9 @@ mod tests {
         ];
         let other = PartitionSettings {
             config,
+            awaits_defaults: false,
+            cleanup_paused_by: Some("of.tomorrow".into()),
+            has_no_policy: false,
             compression_type: Some(Codec::Zstd),
             kept: kept.map(|(name, value)| (name, value.to_owned())).into(),
             message_timestamp_after_max_ms: Some(15),

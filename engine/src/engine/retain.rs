@@ -12,7 +12,7 @@ use crate::recovery::Mode;
 use crate::registry::Entry;
 use crate::schedule::Job;
 use crate::topic::TopicPartition;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 /// Most partitions that a topic is made with: a wrong number must not fill the disk with folders.
@@ -141,6 +141,58 @@ impl Engine {
             partition.take_settings();
         }
         Ok(())
+    }
+
+    /// Gives topics defaults of their own, in place of those that an earlier call gave them. They hold until the engine is
+    /// closed, wherever no setting is stored. Unlike the engine's defaults they also hold for topics that Loglane did not
+    /// create. A name that no topic has is passed over.
+    ///
+    /// With [`crate::EngineOptions::cleanup_waits_for_defaults`] retention and compaction of a topic begin with this call.
+    ///
+    /// # Errors
+    /// [`Error::Config`] for a value out of its range, [`Error::Io`], [`Error::Closed`]; then nothing has changed.
+    pub fn set_topic_defaults(&self, defaults: &[(&str, SettingsChange)]) -> Result<()> {
+        let core = &self.core;
+        self.check_open()?;
+        let mut all = Vec::new();
+        for (topic, defaults) in defaults {
+            if let Some(any) = core.registry.any_of_topic(topic) {
+                all.push((*topic, core.topic_id(&any)?, defaults));
+            }
+        }
+        core.terms.settings.take_hosts(&all)?;
+        for entry in all.iter().flat_map(|(topic, ..)| core.registry.of_topic(topic)) {
+            if let Some(partition) = entry.touched() {
+                partition.take_settings();
+            }
+        }
+        Ok(())
+    }
+
+    /// True if Loglane created the topic, and false if another program did, such as Kafka.
+    ///
+    /// # Errors
+    /// As [`Engine::topic_settings`].
+    pub fn has_created(&self, topic: &str) -> Result<bool> {
+        let (name, id) = self.any_partition(topic)?;
+        Ok(self.core.terms.settings.is_ours(&name, id))
+    }
+
+    /// The names of the engine's defaults that would delete records, and that some partition of this topic does not take over
+    /// ([`crate::Config::partition`]). `cleanup_policy` is among them if it does not make the background compact the topic.
+    ///
+    /// # Errors
+    /// As [`Engine::topic_settings`].
+    pub fn spared_defaults(&self, topic: &str) -> Result<BTreeSet<&'static str>> {
+        let (core, id) = (&self.core, self.topic_id(topic)?);
+        let entries = core.registry.of_topic(topic);
+        Ok(entries.iter().flat_map(|entry| core.terms.settings.spared(&entry.name, id)).collect())
+    }
+
+    /// The topics that have the setting `cleanup_paused_by`, with its value.
+    #[must_use]
+    pub fn paused_topics(&self) -> BTreeMap<String, String> {
+        self.core.terms.settings.paused()
     }
 
     /// What holds for the partitions of a topic that have no settings of their own, by name, in the order of their names.

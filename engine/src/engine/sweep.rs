@@ -88,7 +88,7 @@ impl Scope<'_> {
     fn is_worth_opening(&self, entry: &Entry) -> Result<bool> {
         let id = checkpoint::read_topic_id(self.disk, &entry.dir)?;
         let settings = self.terms.settings.effective(&entry.name, id);
-        let limits = Limits::of(&settings);
+        let limits = Limits::of(&settings.to_config());
         // A partition that was open since is parked only when it has nothing to compact.
         let may_be_dirty = entry.touched().is_none()
             && settings.cleanup_policy.compacts()

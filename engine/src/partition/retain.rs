@@ -20,7 +20,7 @@ impl Partition {
     /// The settings that hold now.
     #[must_use]
     pub fn config(&self) -> PartitionConfig {
-        self.settings_now().config
+        self.settings_now().to_config()
     }
 
     /// All settings that hold now, by name, in the order of their names.
@@ -218,12 +218,12 @@ impl Partition {
 
     /// Deletes what the partition's own limits want gone.
     pub(crate) fn retain(&self) -> Result<Vec<Gone>> {
-        self.retain_by(|log| Limits::of(&log.shared.config.load()), |_| {})
+        self.retain_by(|log| Limits::of(&log.shared.config.load().to_config()), |_| {})
     }
 
     /// Deletes what its limits of size want gone, and has the space free soon.
     pub(crate) fn keep_size(&self) -> Result<Vec<Gone>> {
-        let limits = |log: &Log| Limits::of(&log.shared.config.load()).of_size();
+        let limits = |log: &Log| Limits::of(&log.shared.config.load().to_config()).of_size();
         self.retain_by(limits, Log::hurry_retired)
     }
 

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Each checksum is that of all bytes before it. When the changes are as long as the lines before them, the file is
-//! replaced whole; so a change costs the same however much is stored. A clean close leaves version 1.
+//! replaced whole; so a change costs the same however much is stored. A clean close leaves version 1. Version 4 is to
+//! version 2 what version 3 is to version 1 (`text.rs`).
 //!
 //! A crash may leave a part of the last change, which nobody was told of: it is passed over. Anything else that does not
 //! add up is an error.
@@ -22,6 +23,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 const VERSION_LINE: &str = "version 2\n";
+const KEEPING_VERSION_LINE: &str = "version 4\n";
 
 /// Up to this size a file is replaced whole: that takes as long as an append.
 const SMALL_BYTES: usize = if cfg!(test) { 256 } else { 32 << 10 };
@@ -29,7 +31,9 @@ const SMALL_BYTES: usize = if cfg!(test) { 256 } else { 32 << 10 };
 /// The lines of a file, and those of each change that was appended to it. None if it is not there. The writer goes on with it.
 pub(crate) fn open(disk: Arc<dyn Disk>, path: PathBuf) -> Result<(Vec<Vec<String>>, Growing)> {
     let text = checkpoint::read_text(disk.as_ref(), &path)?;
-    let has_grown = text.as_ref().is_some_and(|text| text.starts_with(VERSION_LINE));
+    let has_grown = text.as_ref().is_some_and(|text| {
+        text.starts_with(VERSION_LINE) || text.starts_with(KEEPING_VERSION_LINE)
+    });
     let parsed = match &text {
         None => Ok(Vec::new()),
         Some(text) if has_grown => parse(text),
@@ -51,7 +55,10 @@ fn parse(text: &str) -> std::result::Result<Vec<Vec<String>>, &'static str> {
                 end = position;
             }
             Some(_) => break,
-            None if position > VERSION_LINE.len() => block.push(line.trim_end().to_owned()),
+            // A space at the end of a line stands before an empty value.
+            None if position > VERSION_LINE.len() => {
+                block.push(line.trim_end_matches('\n').to_owned())
+            }
             None => {}
         }
         crc.add(line);
@@ -123,6 +130,8 @@ struct Appended {
     end: usize,
     /// At this size the file is replaced whole.
     end_max: usize,
+    /// The file has version 4.
+    keeps_records: bool,
 }
 
 impl Growing {
@@ -142,6 +151,7 @@ impl Growing {
             .appended
             .as_mut()
             .filter(|appended| !was_unsure && appended.end < appended.end_max)
+            .filter(|appended| appended.keeps_records || !text::keeps_records(change))
         {
             Some(appended) => {
                 appended.add(change).map_err(|e| Error::io("write", &self.path, e))?
@@ -171,13 +181,16 @@ impl Growing {
             return self.write_whole(lines);
         }
         (self.appended, self.has_grown) = (None, true);
-        let (mut crc, mut text) = (Crc::new(), VERSION_LINE.to_owned());
+        let keeps_records = text::keeps_records(lines);
+        let version = if keeps_records { KEEPING_VERSION_LINE } else { VERSION_LINE };
+        let (mut crc, mut text) = (Crc::new(), version.to_owned());
         crc.add(&text);
         crc.write(lines, &mut text);
         checkpoint::replace(self.disk.as_ref(), &self.path, &text)?;
         let file = self.disk.open(&self.path, OpenMode::ReadWrite);
         let file = file.map_err(|e| Error::io("open", &self.path, e))?;
-        self.appended = Some(Appended { file, crc, end: text.len(), end_max: 2 * text.len() });
+        self.appended =
+            Some(Appended { file, crc, end: text.len(), end_max: 2 * text.len(), keeps_records });
         Ok(())
     }
 }
@@ -213,6 +226,21 @@ mod tests {
             file.add(&lines(number), || (0..=number).flat_map(lines).collect()).unwrap();
         }
         (file, path)
+    }
+
+    #[test]
+    fn a_setting_that_keeps_records_gives_the_file_a_version_that_earlier_programs_refuse() {
+        for (count, versions) in [(1, ["version 1", "version 3"]), (20, ["version 2", "version 4"])]
+        {
+            let dir = tempfile::tempdir().unwrap();
+            let (mut file, path) = grown(dir.path(), count);
+            assert!(fs::read_to_string(&path).unwrap().starts_with(versions[0]));
+            let change = ["topic u -", "set cleanup_policy none", "set empty "].map(str::to_owned);
+            let all: Vec<String> = (0..count).flat_map(lines).chain(change.clone()).collect();
+            file.add(&change, || all.clone()).unwrap();
+            assert!(fs::read_to_string(&path).unwrap().starts_with(versions[1]));
+            assert_eq!(read_all(&path).unwrap(), all);
+        }
     }
 
     fn read_all(path: &Path) -> Result<Vec<String>> {

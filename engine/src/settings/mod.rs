@@ -1,7 +1,7 @@
 //! Settings of topics and partitions that outlive a restart, and change while a partition is open.
 //!
 //! ```text
-//! the engine's defaults  ◀─ a topic's settings  ◀─ a partition's own     the right one wins
+//! the engine's defaults  ◀─ the host's for a topic  ◀─ a topic's settings  ◀─ a partition's own     the right one wins
 //! ```
 //!
 //! | file | what |

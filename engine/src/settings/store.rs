@@ -5,7 +5,7 @@
 //!
 //! The engine's own limits hold for topics that Loglane created. Of any other topic a directory does not tell
 //! how long its records are to stay: Kafka keeps that elsewhere. There nothing is deleted, and nothing
-//! compacted without being asked, until a setting of the topic says so.
+//! compacted without being asked, until a setting of the topic says so, or a default that the host gives for this topic.
 
 #![forbid(unsafe_code)]
 
@@ -19,7 +19,7 @@ use crate::error::Result;
 use crate::io::Disk;
 use crate::sync::{Mutex, RwLock};
 use crate::topic::TopicPartition;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,12 +28,17 @@ use uuid::Uuid;
 /// The file, beside Kafka's checkpoints.
 pub(crate) const SETTINGS_FILE: &str = "loglane-settings";
 
+const POLICY: &str = "cleanup_policy";
+
 /// The settings of a data directory.
 pub(crate) struct Store {
     defaults: PartitionSettings,
     /// Partitions that Kafka's log cleaner has worked on.
     compacted: BTreeSet<TopicPartition>,
     topics: RwLock<Topics>,
+    /// The defaults that the host has given for single topics, with their ids. They are not stored. Who needs both
+    /// locks takes that of `topics` first.
+    of_host: RwLock<BTreeMap<String, (Option<Uuid>, Values)>>,
     /// Held while a change is written.
     file: Mutex<Growing>,
     /// The log has a line about topics that the engine's limits are not meant for.
@@ -53,7 +58,7 @@ impl Store {
         let topics = parse(&blocks).map_err(|reason| text::bad(&path, reason))?;
         let (topics, told) = (RwLock::new(topics), AtomicBool::default());
         let file = Mutex::new(file);
-        Ok(Store { defaults, compacted, topics, file, told })
+        Ok(Store { defaults, compacted, topics, of_host: RwLock::default(), file, told })
     }
 
     /// What holds for a partition.
@@ -61,10 +66,11 @@ impl Store {
         let topics = self.topics.read();
         let stored = topics.get(name.topic()).filter(|stored| stored.id == id);
         let created = stored.and_then(|stored| stored.created);
-        if created.is_none() && !self.is_kept_whole(name) {
+        if created.is_none() && !self.is_kept_whole(name) && !self.defaults.awaits_defaults {
             self.tell_of_other(name);
         }
         let mut config = self.behind(name, created);
+        self.apply_hosts(name.topic(), id, &mut config);
         if let Some(stored) = stored {
             apply(&stored.values, &mut config);
             if let Some(own) = stored.partitions.get(&name.partition()) {
@@ -132,6 +138,7 @@ impl Store {
             || config.retention_bytes.is_some()
             || config.retention_records.is_some();
         !self.is_kept_whole(name)
+            && config.is_cleaned()
             && config.cleanup_policy != CleanupPolicy::Compact
             && (is_limited || self.is_ours(name, id))
     }
@@ -139,13 +146,97 @@ impl Store {
     /// True if a partition whose settings say that it is compacted may be without being asked: the engine's
     /// own setting is not meant for logs of others.
     pub(crate) fn compacts_by_itself(&self, name: &TopicPartition, id: Option<Uuid>) -> bool {
-        self.compacted.contains(name)
-            || self.is_ours(name, id)
-            || self.stored(name, id).contains_key("cleanup_policy")
+        self.has_policy_meant_for_it(name, id) && self.effective(name, id).is_cleaned()
+    }
+
+    fn has_policy_meant_for_it(&self, name: &TopicPartition, id: Option<Uuid>) -> bool {
+        self.compacted.contains(name) || self.is_ours(name, id) || self.is_stated(name, id, POLICY)
+    }
+
+    /// True if a setting is stored for a partition, or the host has given it for the topic.
+    fn is_stated(&self, name: &TopicPartition, id: Option<Uuid>, setting: &str) -> bool {
+        let is_given = |(of, values): &(_, Values)| *of == id && values.contains_key(setting);
+        self.stored(name, id).contains_key(setting)
+            || self.of_host.read().get(name.topic()).is_some_and(is_given)
+    }
+
+    /// The engine's defaults that would delete records, and that this partition does not take over.
+    pub(crate) fn spared(&self, name: &TopicPartition, id: Option<Uuid>) -> Vec<&'static str> {
+        let has_limits = self.is_ours(name, id) && !self.is_kept_whole(name);
+        let limits = ["retention_bytes", "retention_ms", "retention_records"].into_iter();
+        let limits = limits.filter(|limit| !has_limits && !self.is_stated(name, id, limit));
+        (!self.has_policy_meant_for_it(name, id))
+            .then_some(POLICY)
+            .into_iter()
+            .chain(limits)
+            .collect()
+    }
+
+    /// The topics that have `cleanup_paused_by`, stored or from the host, with its value.
+    pub(crate) fn paused(&self) -> BTreeMap<String, String> {
+        let (topics, of_host) = (self.topics.read(), self.of_host.read());
+        let given = of_host.iter().map(|(name, (_, values))| (name, values));
+        let all = given.chain(topics.iter().map(|(name, stored)| (name, &stored.values)));
+        let mut paused: BTreeMap<String, String> = all
+            .filter_map(|(name, values)| {
+                Some((name.clone(), values.get("cleanup_paused_by")?.clone()))
+            })
+            .collect();
+        paused.retain(|_, by| by != "none");
+        paused
+    }
+
+    /// Puts the defaults into a config that the host has given for a topic.
+    fn apply_hosts(&self, topic: &str, id: Option<Uuid>, config: &mut PartitionSettings) {
+        if let Some((_, values)) = self.of_host.read().get(topic).filter(|(of, _)| *of == id) {
+            apply(values, config);
+            config.awaits_defaults = false;
+        }
+    }
+
+    /// Takes the host's defaults for these topics, in place of those that it gave before.
+    ///
+    /// # Errors
+    /// `Config` if a value is out of its range; then nothing has changed.
+    pub(crate) fn take_hosts(&self, all: &[(&str, Option<Uuid>, &SettingsChange)]) -> Result<()> {
+        for (_, _, defaults) in all {
+            let mut config = self.defaults.clone();
+            defaults.apply(&mut config);
+            config.check()?;
+        }
+        let mut file = self.file.lock();
+        let (mut topics, mut changed) = (self.topics.write(), Vec::new());
+        for (topic, id, defaults) in all {
+            let mut values = Values::new();
+            defaults.apply_to(&mut values);
+            // Another program that opens the directory must not delete what this host keeps.
+            let limit = values.get("retention_ms").and_then(|limit| keys::limit(limit).ok());
+            let stored = topics.get_mut(*topic).filter(|stored| stored.id == *id);
+            if let Some((created, limit)) = stored.and_then(|s| s.created.as_mut()).zip(limit)
+                && std::mem::replace(&mut created.retention_ms, limit) != limit
+            {
+                changed.push(*topic);
+            }
+            self.of_host.write().insert((*topic).to_owned(), (*id, values));
+        }
+        drop(topics);
+        let lines = || compose(&self.topics.read());
+        let written = match changed.as_slice() {
+            [] => Ok(()),
+            [topic] => {
+                let change = compose_change(topic, self.topics.read().get(*topic));
+                file.add(&change, lines)
+            }
+            _ => file.write_whole(&lines()),
+        };
+        if let Err(error) = written {
+            tracing::warn!(%error, "how long records stay is not stored");
+        }
+        Ok(())
     }
 
     /// True if Loglane created the topic.
-    fn is_ours(&self, name: &TopicPartition, id: Option<Uuid>) -> bool {
+    pub(crate) fn is_ours(&self, name: &TopicPartition, id: Option<Uuid>) -> bool {
         let topics = self.topics.read();
         let stored = topics.get(name.topic()).filter(|stored| stored.id == id);
         stored.is_some_and(|stored| stored.created.is_some())
@@ -237,6 +328,7 @@ impl Store {
                 Some(number) => change.apply_to(stored.partitions.entry(number).or_default()),
             }
             let mut config = self.defaults.clone();
+            self.apply_hosts(topic, id, &mut config);
             apply(&stored.values, &mut config);
             config.check()?;
             for own in stored.partitions.values() {
@@ -275,6 +367,7 @@ impl Store {
                 *stored = TopicSettings { id: Some(id), ..TopicSettings::default() };
             }
             let mut of_topic = self.behind(name, stored.created);
+            self.apply_hosts(name.topic(), Some(id), &mut of_topic);
             apply(&stored.values, &mut of_topic);
             let own = difference(&of_topic, config);
             stored.partitions.remove(&name.partition());
@@ -293,6 +386,7 @@ impl Store {
 
     /// Forgets a topic that was deleted.
     pub(crate) fn forget(&self, topic: &str) -> Result<()> {
+        self.of_host.write().remove(topic);
         self.replace(topic, |stored| {
             *stored = TopicSettings::default();
             Ok(())

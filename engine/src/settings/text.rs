@@ -7,6 +7,8 @@
 //! crc <8 hex digits: CRC-32C of all before this line>
 //! ```
 //!
+//! A file has version 3 in place of 1 while it has a setting that keeps records, and that earlier versions would pass over.
+//!
 //! Replaced whole, as Kafka's checkpoints are; `growing.rs` appends changes to those that are large. Kafka passes plain
 //! files over. A file that does not add up is an error: what decides about deletions is not guessed.
 
@@ -19,12 +21,21 @@ use crate::io::Disk;
 use std::path::Path;
 
 const VERSION_LINE: &str = "version 1";
+const KEEPING_VERSION_LINE: &str = "version 3";
+
+/// True if one of the lines keeps records that a reader of versions 1 and 2 would delete.
+pub(super) fn keeps_records(lines: &[String]) -> bool {
+    let keeps = |line: &String| {
+        line == "set cleanup_policy none" || line.starts_with("set cleanup_paused_by ")
+    };
+    lines.iter().any(keeps)
+}
 
 /// The lines of a file.
 pub(super) fn parse(text: &str) -> std::result::Result<Vec<String>, &'static str> {
     let version = text.lines().next().unwrap_or_default();
-    if version != VERSION_LINE {
-        return Err("its first line is not \"version 1\"");
+    if version != VERSION_LINE && version != KEEPING_VERSION_LINE {
+        return Err("its first line is not \"version 1\" or a later one that this program reads");
     }
     let at = text.rfind("crc ").ok_or("its last line is not \"crc <checksum>\"")?;
     let (before, last) = text.split_at(at);
@@ -51,7 +62,8 @@ pub(crate) fn write(disk: &dyn Disk, path: &Path, lines: &[String]) -> Result<()
 }
 
 pub(super) fn compose(lines: &[String]) -> String {
-    let mut text = format!("{VERSION_LINE}\n");
+    let version = if keeps_records(lines) { KEEPING_VERSION_LINE } else { VERSION_LINE };
+    let mut text = format!("{version}\n");
     for line in lines {
         text.push_str(line);
         text.push('\n');
