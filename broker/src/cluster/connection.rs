@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::End;
-use super::stream::{Stream, is_pause};
+use super::stream::{Patience, Stream, connected};
 use crate::security::{OwnLogin, Proof};
 use bytes::{Bytes, BytesMut};
 use loglane_protocol::messages::{
@@ -14,17 +14,15 @@ use loglane_protocol::{Message, Request, StrBytes, VersionRange};
 use rustls::ClientConfig;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::ToSocketAddrs;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A host and its port.
 pub(crate) type Address = (String, u16);
 
-/// A connection has to be there after this time, and what it sends has to leave.
+/// Each step of opening a connection has to be over after this time.
 const CONNECT_TIME: Duration = Duration::from_secs(5);
-/// A thread that waits for bytes looks this often whether it should end.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The memory for a response grows by at most this much before its bytes have come.
 const PIECE_BYTES: usize = 1 << 20;
 /// What the node calls this broker in its metrics.
@@ -50,38 +48,66 @@ pub(crate) struct Abilities {
 
 pub(crate) struct Connection {
     stream: Stream,
-    end: End,
+    interest: Interest,
     next: i32,
     pub(crate) abilities: Abilities,
+}
+
+/// Whether anybody still wants the answers of a node.
+struct Interest {
+    end: End,
+    is_needless: Box<dyn Fn() -> bool + Send + Sync>,
+}
+
+impl Interest {
+    /// The patience of a thread that waits for this time at most.
+    fn for_time(&self, time: Duration) -> impl Fn() -> io::Result<()> {
+        let until = Instant::now() + time;
+        move || {
+            let (kind, why) = match () {
+                () if self.end.is_set() => (ErrorKind::ConnectionAborted, "this broker stops"),
+                () if (self.is_needless)() => (ErrorKind::ConnectionAborted, "another node leads"),
+                () if Instant::now() >= until => (ErrorKind::TimedOut, "there is no answer"),
+                () => return Ok(()),
+            };
+            Err(io::Error::new(kind, why))
+        }
+    }
 }
 
 impl Connection {
     /// Connects, asks which versions the node has, and logs in if it has to.
     pub(crate) fn open(address: &Address, way: &Way, end: &End) -> io::Result<Connection> {
+        Connection::open_unless(address, way, end, || false)
+    }
+
+    /// Does the same as [`Connection::open`]. The opening and all later calls stop waiting for the node as soon as `is_needless` is true.
+    pub(crate) fn open_unless(
+        address: &Address,
+        way: &Way,
+        end: &End,
+        is_needless: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> io::Result<Connection> {
         let (host, port) = address;
         let named =
             |error: io::Error| io::Error::new(error.kind(), format!("{host}:{port}: {error}"));
-        Connection::try_open(address, way, end).map_err(named)
+        let interest = Interest { end: end.clone(), is_needless: Box::new(is_needless) };
+        Connection::try_open(address, way, interest).map_err(named)
     }
 
-    fn try_open((host, port): &Address, way: &Way, end: &End) -> io::Result<Connection> {
+    fn try_open((host, port): &Address, way: &Way, interest: Interest) -> io::Result<Connection> {
         let mut socket = Err(io::Error::new(ErrorKind::NotFound, format!("{host} has no address")));
         for address in (host.as_str(), *port).to_socket_addrs()? {
-            socket = TcpStream::connect_timeout(&address, CONNECT_TIME);
+            socket = connected(&address, &interest.for_time(CONNECT_TIME));
             if socket.is_ok() {
                 break;
             }
         }
-        let socket = socket?;
-        let until = Instant::now() + CONNECT_TIME;
-        socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(LOOK_EVERY))?;
-        socket.set_write_timeout(Some(CONNECT_TIME))?;
         // Every node that a member can work with has this version.
         let first = [(ApiVersionsRequest::KEY, VersionRange { min: 4, max: 4 })];
         let abilities = Abilities { apis: first.into(), features: BTreeMap::new() };
-        let stream = Stream::new(socket, host, way.tls.as_ref(), until)?;
-        let mut connection = Connection { stream, end: end.clone(), next: 0, abilities };
+        let stream = Stream::new(socket?, host, way.tls.as_ref(), &interest.for_time(CONNECT_TIME))?;
+        let mut connection = Connection { stream, interest, next: 0, abilities };
         let who = ApiVersionsRequest::default()
             .with_client_software_name(NAME)
             .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
@@ -133,41 +159,36 @@ impl Connection {
         if let Some(head) = bytes.first_chunk_mut() {
             *head = size.to_be_bytes();
         }
-        self.stream.send(&bytes)?;
-        let until = Instant::now() + patience;
+        self.stream.send(&bytes, &self.interest.for_time(patience.max(CONNECT_TIME)))?;
+        let patience = self.interest.for_time(patience);
         let mut size = [0; 4];
-        size.copy_from_slice(&self.read(4, until)?);
+        size.copy_from_slice(&receive(&mut self.stream, 4, &patience)?);
         let size = usize::try_from(i32::from_be_bytes(size)).map_err(malformed)?;
-        let response = self.read(size, until)?;
+        let response = receive(&mut self.stream, size, &patience)?;
         let (id, response) = read::<R>(response, version)?;
         match id == self.next {
             true => Ok(response),
             false => Err(malformed("it answers another request")),
         }
     }
+}
 
-    /// Memory is taken for bytes that have come, whatever their number is said to be.
-    fn read(&mut self, count: usize, until: Instant) -> io::Result<Bytes> {
-        let (mut bytes, mut filled) = (BytesMut::new(), 0);
-        while filled < count {
-            if filled == bytes.len() {
-                bytes.resize(count.min(filled + PIECE_BYTES), 0);
-            }
-            match self.stream.read(bytes.get_mut(filled..).unwrap_or_default()) {
-                Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-                Ok(read) => filled += read,
-                Err(error) if is_pause(&error) => {}
-                Err(error) => return Err(error),
-            }
-            if self.end.is_set() {
-                return Err(io::Error::new(ErrorKind::ConnectionAborted, "this broker stops"));
-            }
-            if filled < count && Instant::now() >= until {
-                return Err(io::Error::new(ErrorKind::TimedOut, "there is no answer"));
-            }
+/// Memory is taken for bytes that have come, whatever their number is said to be.
+fn receive(stream: &mut Stream, count: usize, patience: Patience<'_>) -> io::Result<Bytes> {
+    let (mut bytes, mut filled) = (BytesMut::new(), 0);
+    while filled < count {
+        if filled == bytes.len() {
+            bytes.resize(count.min(filled + PIECE_BYTES), 0);
         }
-        Ok(bytes.freeze())
+        match stream.read(bytes.get_mut(filled..).unwrap_or_default(), patience)? {
+            0 => return Err(ErrorKind::UnexpectedEof.into()),
+            read => filled += read,
+        }
+        if filled < count {
+            patience()?;
+        }
     }
+    Ok(bytes.freeze())
 }
 
 impl Abilities {

@@ -1,8 +1,10 @@
 //! Which controller is the active one, and how requests reach it.
 //!
 //! ```text
-//! log.rs ── learns who leads ─▶ Controllers ◀── asks who leads ── Line: registration, heartbeats, forwarding
+//! log/ ── learns who leads ─▶ Controllers ◀── asks who leads ── Line: registration, heartbeats, forwarding
 //! ```
+//!
+//! A controller may fall silent without closing its connections. So a line stops waiting for it as soon as another one is known to lead.
 
 #![forbid(unsafe_code)]
 
@@ -22,6 +24,8 @@ use std::time::{Duration, Instant};
 /// A request that has failed is sent again after this time, and then after longer ones: a controller may refuse it for good.
 pub(super) const RETRY: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(1);
+/// A thread that pauses looks this often whether the reason for that is gone.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// The pause after the next failure.
 pub(super) fn later(pause: Duration) -> Duration {
@@ -58,16 +62,28 @@ impl Controllers {
         self.leader.lock().clone()
     }
 
-    /// Takes a leader over, unless a later one is known.
-    pub(crate) fn learn(&self, leader: Leader) {
+    /// Takes a leader over. False if this one or a later one is known.
+    pub(crate) fn learn(&self, leader: Leader) -> bool {
         let mut known = self.leader.lock();
-        if known.as_ref().is_none_or(|known| known.epoch <= leader.epoch)
-            && known.as_ref() != Some(&leader)
-        {
+        let is_new = known.as_ref().is_none_or(|known| known.epoch <= leader.epoch)
+            && known.as_ref() != Some(&leader);
+        if is_new {
             let Leader { id, epoch, address: (host, port) } = &leader;
             tracing::info!(id, epoch, "the active controller is {host}:{port}");
             *known = Some(leader);
         }
+        is_new
+    }
+
+    /// Waits for this time, or until `is_over` is true. Returns true if the member ends.
+    pub(super) fn pause_unless(&self, time: Duration, is_over: impl Fn() -> bool) -> bool {
+        let until = Instant::now() + time;
+        while !is_over() && Instant::now() < until {
+            if self.end.pause(LOOK_EVERY) {
+                return true;
+            }
+        }
+        self.end.is_set()
     }
 
     /// Notes why the metadata log was not read.
@@ -76,7 +92,7 @@ impl Controllers {
     }
 
     /// Why nobody knows who leads.
-    fn unknown(&self) -> io::Error {
+    pub(super) fn trouble(&self) -> io::Error {
         match self.trouble.lock().clone() {
             Some((kind, why)) => io::Error::new(kind, why),
             None => io::Error::new(ErrorKind::NotFound, "none has answered"),
@@ -143,7 +159,8 @@ impl Line {
     ) -> io::Result<R::Response> {
         let mut pause = RETRY;
         loop {
-            let why = match self.call_once(request, until) {
+            let leader = self.controllers.leader();
+            let why = match self.call_once(leader.as_ref(), request, until) {
                 Ok(response) if response.code() != Code::NotController.code() => {
                     return Ok(response);
                 }
@@ -152,7 +169,11 @@ impl Line {
                 Err(error) => error,
             };
             self.open = None;
-            if Instant::now() + pause >= until || self.controllers.end.pause(pause) {
+            let has_moved = || self.controllers.leader() != leader;
+            if has_moved() {
+                pause = RETRY;
+            }
+            if Instant::now() + pause >= until || self.controllers.pause_unless(pause, has_moved) {
                 return Err(why);
             }
             pause = later(pause);
@@ -160,13 +181,21 @@ impl Line {
         }
     }
 
-    fn call_once<R: Request>(&mut self, request: &R, until: Instant) -> io::Result<R::Response> {
-        let leader = self.controllers.leader().ok_or_else(|| self.controllers.unknown())?;
-        if self.open.as_ref().is_none_or(|(to, _)| *to != leader) {
+    fn call_once<R: Request>(
+        &mut self,
+        leader: Option<&Leader>,
+        request: &R,
+        until: Instant,
+    ) -> io::Result<R::Response> {
+        let leader = leader.ok_or_else(|| self.controllers.trouble())?;
+        if self.open.as_ref().is_none_or(|(to, _)| to != leader) {
+            let (controllers, address) = (Arc::clone(&self.controllers), leader.address.clone());
+            // A controller that is elected again is there, and answers.
+            let is_replaced = move || controllers.leader().is_some_and(|now| now.address != address);
             let Controllers { way, end, .. } = &*self.controllers;
-            let connection = Connection::open(&leader.address, way, end)?;
+            let connection = Connection::open_unless(&leader.address, way, end, is_replaced)?;
             *self.controllers.abilities.lock() = Arc::new(connection.abilities.clone());
-            self.open = Some((leader, connection));
+            self.open = Some((leader.clone(), connection));
         }
         match &mut self.open {
             Some((_, connection)) => {

@@ -184,6 +184,19 @@ fn records(high_watermark: i64, records: Bytes) -> FetchResponse {
     fetched(partition.with_records(Some(records)))
 }
 
+/// The answer of a controller that knows another one to lead.
+fn names(id: i32, epoch: i32, (host, port): &Address) -> FetchResponse {
+    let current = LeaderIdAndEpoch::default().with_leader_id(id.into()).with_leader_epoch(epoch);
+    let partition = PartitionData::default()
+        .with_error_code(Code::FencedLeaderEpoch.code())
+        .with_current_leader(current);
+    let endpoint = NodeEndpoint::default()
+        .with_node_id(id.into())
+        .with_host(StrBytes::from_string(host.clone()))
+        .with_port((*port).into());
+    fetched(partition).with_node_endpoints(vec![endpoint])
+}
+
 fn next(told: &Receiver<String>) -> String {
     told.recv_timeout(LONG).unwrap()
 }
@@ -219,18 +232,7 @@ fn follow(answers: Vec<FetchResponse>) -> (Receiver<String>, Arc<Controllers>) {
         let _ = asked.send(format!("{position:?} of epoch {}", partition.current_leader_epoch));
         written(&answer, version)
     });
-    let (host, port) = leader;
-    let other = controller(move |(_, version, _)| {
-        let current = LeaderIdAndEpoch::default().with_leader_id(7.into()).with_leader_epoch(5);
-        let partition = PartitionData::default()
-            .with_error_code(Code::FencedLeaderEpoch.code())
-            .with_current_leader(current);
-        let endpoint = NodeEndpoint::default()
-            .with_node_id(7.into())
-            .with_host(StrBytes::from_string(host.clone()))
-            .with_port(port.into());
-        written(&fetched(partition).with_node_endpoints(vec![endpoint]), version)
-    });
+    let other = controller(move |(_, version, _)| written(&names(7, 5, &leader), version));
     let controllers = Arc::new(Controllers::new(vec![other], Way::default(), &End::default()));
     let log = Log::new(&node(), &controllers, Notes(notes.clone()), &Applied::new());
     std::thread::spawn(move || {
@@ -318,6 +320,81 @@ fn a_request_goes_to_the_controller_that_is_active_and_its_answer_comes_back() {
     assert_eq!(response.throttle_time_ms, 9);
     controllers.end.set();
     thread.join().unwrap();
+}
+
+/// A controller whose machine still accepts connections, but which answers nothing.
+fn silent() -> (TcpListener, Address) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    (listener, ("127.0.0.1".to_owned(), port))
+}
+
+#[test]
+fn a_request_leaves_a_silent_controller_when_another_one_leads() {
+    let (tell, is_asked) = channel();
+    let mute = controller(move |_| {
+        tell.send(()).unwrap();
+        loop {
+            std::thread::park();
+        }
+    });
+    let active = controller(|(_, version, _)| written(&BrokerHeartbeatResponse::default(), version));
+    let controllers = led_by(&mute);
+    let mut line = Line::new(&controllers);
+    let (answer, answered) = channel();
+    std::thread::spawn(move || {
+        let response = line.call(&BrokerHeartbeatRequest::default(), Instant::now() + 2 * LONG);
+        answer.send(response.is_ok())
+    });
+    is_asked.recv_timeout(LONG).unwrap();
+    controllers.learn(Leader { id: 101, epoch: 2, address: active });
+    assert_eq!(answered.recv_timeout(LONG), Ok(true));
+}
+
+#[test]
+fn the_opening_of_a_connection_ends_when_nobody_needs_it() {
+    let (_listener, address) = silent();
+    let opened = Connection::open_unless(&address, &Way::default(), &End::default(), || true);
+    assert_eq!(opened.err().map(|why| why.kind()), Some(std::io::ErrorKind::ConnectionAborted));
+}
+
+#[test]
+fn the_search_for_the_active_controller_does_not_wait_for_silent_ones() {
+    let ((old, old_address), (_other, other_address)) = (silent(), silent());
+    let (tell, fetches) = channel();
+    let new = controller(move |(_, version, _)| {
+        let _ = tell.send(());
+        written(&records(0, Bytes::new()), version)
+    });
+    // The election takes a while. Until then the voter names the old leader.
+    let (asked, named) = (Mutex::new(0), old_address.clone());
+    let voter = controller(move |(_, version, _)| {
+        *asked.lock() += 1;
+        let answer = if *asked.lock() <= 3 { names(100, 1, &named) } else { names(101, 2, &new) };
+        written(&answer, version)
+    });
+    let known = vec![old_address.clone(), other_address, voter];
+    let controllers = Arc::new(Controllers::new(known, Way::default(), &End::default()));
+    controllers.learn(Leader { id: 100, epoch: 1, address: old_address });
+    let log = Log::new(&node(), &controllers, Notes(channel().0), &Applied::new());
+    let thread = std::thread::spawn(|| log.run());
+    fetches.recv_timeout(LONG).unwrap();
+    controllers.end.set();
+    assert_eq!(thread.join().unwrap(), Ok(()));
+    old.set_nonblocking(true).unwrap();
+    let connections = old.incoming().map_while(Result::ok).count();
+    assert!(connections <= 1, "it was waited for {connections} times");
+}
+
+#[test]
+fn controllers_of_another_cluster_end_the_broker() {
+    let foreign = controller(|(_, version, _)| {
+        let code = Code::InconsistentClusterId.code();
+        written(&FetchResponse::default().with_error_code(code), version)
+    });
+    let controllers = Arc::new(Controllers::new(vec![foreign], Way::default(), &End::default()));
+    let log = Log::new(&node(), &controllers, Notes(channel().0), &Applied::new());
+    assert!(log.run().unwrap_err().0.contains("not those of the cluster c"));
 }
 
 fn registered(answers: &[Code]) -> Result<i64, Error> {

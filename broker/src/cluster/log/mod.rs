@@ -4,12 +4,14 @@
 //! ```text
 //! Fetch ─▶ records ─▶ Tail ── below the high watermark ─▶ Follower
 //!      ├─▶ another leader ─▶ Controllers
+//!      ├─▶ no answer ─▶ Search, at all controllers ─▶ Controllers
 //!      ├─▶ a diverging epoch ─▶ Tail::cut
 //!      └─▶ a snapshot ─▶ FetchSnapshot ─▶ Follower
 //! ```
 
 #![forbid(unsafe_code)]
 
+mod search;
 mod snapshot;
 mod tail;
 
@@ -22,8 +24,9 @@ use loglane::format::{Batch, ControlType};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
-use loglane_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
+use loglane_protocol::messages::fetch_response::PartitionData;
 use loglane_protocol::messages::{FetchRequest, FetchResponse};
+use search::Search;
 use snapshot::Snapshot;
 use std::io;
 use std::sync::Arc;
@@ -87,11 +90,9 @@ pub(crate) struct Log<F> {
     applied: Applied,
     tail: Tail,
     high_watermark: i64,
-    connection: Option<(Address, Connection)>,
-    /// The leader could not be reached, or did not know that it is one.
-    doubts_leader: bool,
-    /// The next of the known controllers to be asked who leads.
-    next: usize,
+    /// Where the active controller is. `None` if it has to be searched for.
+    address: Option<Address>,
+    connection: Option<Connection>,
 }
 
 impl<F: Follower> Log<F> {
@@ -108,9 +109,8 @@ impl<F: Follower> Log<F> {
             applied: applied.clone(),
             tail: Tail::default(),
             high_watermark: -1,
+            address: None,
             connection: None,
-            doubts_leader: true,
-            next: 0,
         }
     }
 
@@ -137,7 +137,7 @@ impl<F: Follower> Log<F> {
                 let seconds = succeeded.elapsed().as_secs();
                 tracing::warn!(%why, seconds, "no controller gives the metadata log");
             }
-            (self.connection, self.doubts_leader) = (None, true);
+            (self.address, self.connection) = (None, None);
             self.controllers.end.pause(pause);
             pause = later(pause);
         }
@@ -146,9 +146,18 @@ impl<F: Follower> Log<F> {
 
     /// Asks for what is new, and hands on what is committed.
     fn round(&mut self) -> Result<(), Trouble> {
+        if self.address.is_none() {
+            self.address = Some(Search::new(&self.node, &self.controllers, self.request()).run()?);
+        }
         let request = self.request();
         let response = self.connected()?.call(&request, PATIENCE)?;
-        let Some(partition) = self.partition(response)? else { return Ok(()) };
+        let partition = match said(&self.node, &self.controllers, response)? {
+            Said::Log(partition) => partition,
+            Said::Leader(address) => {
+                (self.address, self.connection) = (Some(address), None);
+                return Ok(());
+            }
+        };
         let (epoch, snapshot) = (partition.diverging_epoch, partition.snapshot_id);
         if snapshot.end_offset >= 0 {
             return self.load(Position { offset: snapshot.end_offset, epoch: snapshot.epoch });
@@ -189,70 +198,17 @@ impl<F: Follower> Log<F> {
             .with_topics(vec![topic])
     }
 
-    /// A connection to the leader, or to any controller while the leader is in doubt.
+    /// The connection to the active controller.
     fn connected(&mut self) -> io::Result<&mut Connection> {
-        let known = &self.controllers.known;
-        let address = match self.controllers.leader().filter(|_| !self.doubts_leader) {
-            Some(leader) => leader.address,
+        let connection = match self.connection.take() {
+            Some(connection) => connection,
             None => {
-                self.next += 1;
-                known.get(self.next % known.len().max(1)).cloned().ok_or(io::ErrorKind::NotFound)?
-            }
-        };
-        let open = match self.connection.take() {
-            Some(open) if open.0 == address => open,
-            _ => {
+                let address = self.address.as_ref().ok_or(io::ErrorKind::NotFound)?;
                 let Controllers { way, end, .. } = &*self.controllers;
-                let connection = Connection::open(&address, way, end)?;
-                (address, connection)
+                Connection::open(address, way, end)?
             }
         };
-        Ok(&mut self.connection.insert(open).1)
-    }
-
-    /// What the response says of the log. `None` if it is from a controller that does not lead: then the next round asks another one.
-    fn partition(&mut self, response: FetchResponse) -> Result<Option<PartitionData>, Trouble> {
-        let cluster = Code::InconsistentClusterId.code();
-        if response.error_code == cluster {
-            let why = format!("the controllers are not those of the cluster {}", self.node.cluster);
-            return Err(Fault(why).into());
-        }
-        let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
-        let partition = partitions.next().filter(|_| response.error_code == 0);
-        let partition = partition.ok_or_else(|| {
-            io::Error::other(format!("a controller answers with error {}", response.error_code))
-        })?;
-        if partition.error_code == 0 {
-            self.doubts_leader = false;
-            return Ok(Some(partition));
-        }
-        let told = &partition.current_leader;
-        let is_new = self.learn(told.leader_id.0, told.leader_epoch, &response.node_endpoints);
-        match is_new {
-            true => Ok(None),
-            false => {
-                let why = format!("a controller answers with error {}", partition.error_code);
-                Err(io::Error::other(why).into())
-            }
-        }
-    }
-
-    /// Takes over who leads. False if a controller knows no more than this broker.
-    fn learn(&mut self, id: i32, epoch: i32, endpoints: &[NodeEndpoint]) -> bool {
-        let known = self.controllers.leader();
-        let endpoint = endpoints.iter().find(|endpoint| endpoint.node_id == id);
-        let address = endpoint.and_then(|endpoint| {
-            Some((endpoint.host.to_string(), u16::try_from(endpoint.port).ok()?))
-        });
-        let Some(address) = address.filter(|_| id >= 0) else { return false };
-        let leader = Leader { id, epoch, address };
-        let is_old = known.as_ref().is_some_and(|known| known.epoch > epoch);
-        if is_old || (known.as_ref() == Some(&leader) && !self.doubts_leader) {
-            return false;
-        }
-        self.controllers.learn(leader);
-        self.doubts_leader = false;
-        true
+        Ok(self.connection.insert(connection))
     }
 
     /// Takes a snapshot over, in place of all that is known.
@@ -279,6 +235,39 @@ impl<F: Follower> Log<F> {
             snapshot.take(response, &mut self.follower)?;
         }
         Ok(())
+    }
+}
+
+/// What a controller has answered to a Fetch.
+enum Said {
+    /// It leads, and this is what its log has.
+    Log(Box<PartitionData>),
+    /// It has named a leader that was not known here, with this address.
+    Leader(Address),
+}
+
+/// Reads a response, and takes over a new leader that it names. A controller that neither leads nor knows more than this broker is an error.
+fn said(node: &Node, controllers: &Controllers, response: FetchResponse) -> Result<Said, Trouble> {
+    if response.error_code == Code::InconsistentClusterId.code() {
+        let why = format!("the controllers are not those of the cluster {}", node.cluster);
+        return Err(Fault(why).into());
+    }
+    let refused = |code| io::Error::other(format!("a controller answers with error {code}"));
+    let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
+    let partition = partitions.next().filter(|_| response.error_code == 0);
+    let partition = partition.ok_or_else(|| refused(response.error_code))?;
+    if partition.error_code == 0 {
+        return Ok(Said::Log(Box::new(partition)));
+    }
+    let (id, epoch) = (partition.current_leader.leader_id.0, partition.current_leader.leader_epoch);
+    let endpoint = response.node_endpoints.iter().find(|endpoint| id >= 0 && endpoint.node_id == id);
+    let address = endpoint
+        .and_then(|endpoint| Some((endpoint.host.to_string(), u16::try_from(endpoint.port).ok()?)));
+    match address {
+        Some(address) if controllers.learn(Leader { id, epoch, address: address.clone() }) => {
+            Ok(Said::Leader(address))
+        }
+        _ => Err(refused(partition.error_code).into()),
     }
 }
 

@@ -1,0 +1,109 @@
+//! Looks for the active controller, when none is known or the known one has failed. Each controller is asked by a thread of its own, so one that
+//! is silent delays nobody.
+
+#![forbid(unsafe_code)]
+
+use super::{PATIENCE, Said, Trouble, said};
+use crate::cluster::connection::{Address, Connection};
+use crate::cluster::controllers::{Controllers, RETRY, later};
+use crate::cluster::{Fault, Node};
+use loglane_protocol::messages::FetchRequest;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::thread::{Builder, scope};
+use std::time::{Duration, Instant};
+
+/// The search ends after this time, so that its caller can log the failure and search again.
+const SEARCH_TIME: Duration = Duration::from_secs(10);
+
+pub(super) struct Search<'a> {
+    node: &'a Node,
+    controllers: &'a Controllers,
+    /// A Fetch that only the active controller answers without an error.
+    request: FetchRequest,
+    is_over: Arc<AtomicBool>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(node: &'a Node, controllers: &'a Controllers, next: FetchRequest) -> Self {
+        let request = next.with_max_wait_ms(0).with_max_bytes(1);
+        Search { node, controllers, request, is_over: Arc::default() }
+    }
+
+    /// Returns the address of the active controller. [`Controllers`] knows of a new one as soon as anybody has named it.
+    pub(super) fn run(&self) -> Result<Address, Trouble> {
+        let mut addresses = self.controllers.known.clone();
+        addresses.extend(self.controllers.leader().map(|leader| leader.address));
+        addresses.sort();
+        addresses.dedup();
+        scope(|scope| {
+            let (sender, results) = channel();
+            let started = addresses.iter().try_for_each(|address| {
+                let sender = sender.clone();
+                // Nobody waits for the result after another thread has found the controller.
+                let ask = move || self.keep_asking(address).map(|result| sender.send(result));
+                Builder::new().name("loglane-search".into()).spawn_scoped(scope, ask).map(drop)
+            });
+            drop(sender);
+            let found = started.map_err(Trouble::from).and_then(|()| self.first_of(&results));
+            self.is_over.store(true, Ordering::Relaxed);
+            found
+        })
+    }
+
+    /// Waits until a thread has found the controller. A controller of another cluster is a fault only if no other one helps.
+    fn first_of(&self, results: &Receiver<Result<Address, Fault>>) -> Result<Address, Trouble> {
+        let (mut until, mut fault) = (Instant::now() + SEARCH_TIME, None);
+        loop {
+            let has_joined = self.controllers.leader().is_some();
+            match results.recv_timeout(until.saturating_duration_since(Instant::now())) {
+                Ok(Ok(address)) => return Ok(address),
+                Ok(Err(foreign)) => {
+                    if !has_joined {
+                        until = until.min(Instant::now() + PATIENCE);
+                    }
+                    fault = Some(foreign);
+                }
+                Err(RecvTimeoutError::Timeout) if has_joined => break,
+                Err(_) => match fault {
+                    Some(fault) => return Err(fault.into()),
+                    None => break,
+                },
+            }
+        }
+        Err(self.controllers.trouble().into())
+    }
+
+    /// Asks one controller until it leads, or names a new leader. `None` if the search is over before.
+    fn keep_asking(&self, address: &Address) -> Option<Result<Address, Fault>> {
+        let is_over = || self.is_over.load(Ordering::Relaxed);
+        let (mut connection, mut pause) = (None, RETRY);
+        loop {
+            match self.ask(address, &mut connection) {
+                Ok(Said::Log(_)) => return Some(Ok(address.clone())),
+                Ok(Said::Leader(leader)) => return Some(Ok(leader)),
+                Err(Trouble::Fault(fault)) => return Some(Err(fault)),
+                Err(Trouble::Line(_)) if is_over() => return None,
+                Err(Trouble::Line(why)) => self.controllers.note(&why),
+            }
+            if self.controllers.pause_unless(pause, is_over) || is_over() {
+                return None;
+            }
+            pause = later(pause);
+        }
+    }
+
+    fn ask(&self, address: &Address, kept: &mut Option<Connection>) -> Result<Said, Trouble> {
+        let mut connection = kept.take().map_or_else(|| self.open(address), Ok)?;
+        let response = connection.call(&self.request, PATIENCE)?;
+        *kept = Some(connection);
+        said(self.node, self.controllers, response)
+    }
+
+    fn open(&self, address: &Address) -> io::Result<Connection> {
+        let (Controllers { way, end, .. }, is_over) = (self.controllers, Arc::clone(&self.is_over));
+        Connection::open_unless(address, way, end, move || is_over.load(Ordering::Relaxed))
+    }
+}
