@@ -2,6 +2,9 @@
 //! `max.connections.per.ip`, and what descriptors there are.
 //!
 //! While all places are taken, new clients wait in the queue of the socket that listens. An address that has its share is refused.
+//!
+//! If a member of a cluster has several listeners, the broker's limits of connections and of their rate do not hold for the inter-broker listener,
+//! as in Kafka (`ConnectionQuotas`). Otherwise clients could lock out followers and the markers of transactions.
 
 #![forbid(unsafe_code)]
 
@@ -9,14 +12,21 @@ use super::outbox::Mail;
 use super::rate::Rate;
 use super::{Loops, Outbox};
 use crate::sync::{Mutex, MutexGuard};
-use crate::{Error, Options};
+use crate::{Error, Listener, Options};
 use std::collections::HashMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// Clients leave this part of the descriptors to the inter-broker listener, but at most the number below. Each other broker has a few connections.
+const SHARE_OF_BROKERS: usize = 8;
+const OF_BROKERS_MAX: usize = 1_024;
+
 pub(crate) struct Places {
     all_max: usize,
+    /// The number of the listener for which only the descriptors limit all connections.
+    exempt: Option<usize>,
+    descriptors: usize,
     of_address_max: usize,
     /// Addresses with a limit of their own.
     overrides: HashMap<IpAddr, usize>,
@@ -86,8 +96,12 @@ impl Places {
             of_listeners: of_listeners.collect(),
             is_awaited: false,
         };
+        let exempt = exempt_listener(options);
+        let of_brokers = exempt.map_or(0, |_| (descriptors / SHARE_OF_BROKERS).min(OF_BROKERS_MAX));
         Ok(Arc::new(Places {
-            all_max: options.connections_max.min(descriptors),
+            all_max: options.connections_max.min(descriptors - of_brokers),
+            exempt,
+            descriptors,
             of_address_max: options.connections_of_address_max,
             overrides: overrides.map_err(Error::Setting)?,
             taken: Mutex::new(taken),
@@ -99,12 +113,14 @@ impl Places {
     pub(super) fn room(&self, listener: usize, now: Instant) -> Room {
         let mut taken = self.taken();
         let own = taken.of_listeners.get(listener);
-        let limits = [(taken.all, self.all_max), own.map_or((0, 1), |own| (own.count, own.max))];
+        let is_exempt = self.exempt == Some(listener);
+        let all_max = if is_exempt { self.descriptors } else { self.all_max };
+        let limits = [(taken.all, all_max), own.map_or((0, 1), |own| (own.count, own.max))];
         if let Some((_, max)) = limits.into_iter().find(|(count, max)| count >= max) {
             taken.is_awaited = true;
             return Room::Full(max);
         }
-        let rates = [taken.rate.as_ref(), own.and_then(|own| own.rate.as_ref())];
+        let rates = [taken.rate.as_ref().filter(|_| !is_exempt), own.and_then(|own| own.rate.as_ref())];
         let wait = rates.into_iter().flatten().map(|rate| rate.wait(now)).max().unwrap_or_default();
         if wait.is_zero() { Room::Free } else { Room::Later(wait) }
     }
@@ -120,7 +136,9 @@ impl Places {
         let address = address.to_canonical();
         let max = self.overrides.get(&address).copied().unwrap_or(self.of_address_max);
         let mut taken = self.taken();
-        taken.rate.iter_mut().for_each(|rate| rate.count(now));
+        if self.exempt != Some(listener) {
+            taken.rate.iter_mut().for_each(|rate| rate.count(now));
+        }
         let own = taken.of_listeners.get_mut(listener);
         own.and_then(|own| own.rate.as_mut()).into_iter().for_each(|rate| rate.count(now));
         let of_address = taken.of_addresses.get(&address).copied().unwrap_or_default();
@@ -138,6 +156,15 @@ impl Places {
     fn taken(&self) -> MutexGuard<'_, Taken> {
         self.taken.lock()
     }
+}
+
+/// The number of the inter-broker listener, if clients have another one.
+fn exempt_listener(options: &Options) -> Option<usize> {
+    let (name, listeners) = (&options.membership.as_ref()?.broker_listener, options.listeners());
+    let is_meant = |(number, listener): (usize, &Listener)| {
+        options.listener_names.get(number).map_or(listener.protocol(), String::as_str) == name
+    };
+    listeners.iter().enumerate().position(is_meant).filter(|_| listeners.len() > 1)
 }
 
 /// As Java looks a host up: IPv4 first.
@@ -173,7 +200,7 @@ impl Drop for Place {
 mod tests {
     use super::super::Backlog;
     use super::*;
-    use crate::configs::ConnectionLimits;
+    use crate::configs::{ConnectionLimits, Membership};
 
     fn places(set: impl FnOnce(&mut Options)) -> Result<Arc<Places>, Error> {
         let mut options = Options::new("");
@@ -222,6 +249,28 @@ mod tests {
         assert_eq!(places.room(1, now + second), Room::Free);
         (0..9).for_each(|_| drop(take(0, now)));
         assert_eq!(places.room(0, now), Room::Later(second), "all ten of ten seconds have come");
+    }
+
+    #[test]
+    fn clients_do_not_lock_other_brokers_out() {
+        let now = Instant::now();
+        // The limits are the number of connections, the descriptors, and the rate.
+        for (connections_max, rate_max, clients) in [(2, 100, 2), (100, 100, 14), (100, 1, 10)] {
+            let mut options = Options::new("");
+            options.more_listeners = options.listeners();
+            options.listener_names = vec!["OUTER".into(), "INNER".into()];
+            let broker_listener = "INNER".into();
+            options.membership = Some(Membership { broker_listener, ..Membership::default() });
+            (options.connections_max, options.connections_rate_max) = (connections_max, rate_max);
+            let places = Places::new(&options, 16, &Loops::new(1, &Backlog::new(0)).unwrap());
+            let places = places.unwrap();
+            let fill = |listener| -> Vec<Place> {
+                let take = || places.take(listener, [127, 0, 0, 1].into(), now).ok();
+                std::iter::from_fn(|| (places.room(listener, now) == Room::Free).then(take)?).collect()
+            };
+            let taken = [fill(0), fill(1)];
+            assert_eq!(taken.each_ref().map(Vec::len), [clients, 16 - clients]);
+        }
     }
 
     #[test]
