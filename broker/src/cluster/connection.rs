@@ -106,7 +106,8 @@ impl Connection {
         // Every node that a member can work with has this version.
         let first = [(ApiVersionsRequest::KEY, VersionRange { min: 4, max: 4 })];
         let abilities = Abilities { apis: first.into(), features: BTreeMap::new() };
-        let stream = Stream::new(socket?, host, way.tls.as_ref(), &interest.for_time(CONNECT_TIME))?;
+        let stream =
+            Stream::new(socket?, host, way.tls.as_ref(), &interest.for_time(CONNECT_TIME))?;
         let mut connection = Connection { stream, interest, next: 0, abilities };
         let who = ApiVersionsRequest::default()
             .with_client_software_name(NAME)

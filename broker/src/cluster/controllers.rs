@@ -191,7 +191,8 @@ impl Line {
         if self.open.as_ref().is_none_or(|(to, _)| to != leader) {
             let (controllers, address) = (Arc::clone(&self.controllers), leader.address.clone());
             // A controller that is elected again is there, and answers.
-            let is_replaced = move || controllers.leader().is_some_and(|now| now.address != address);
+            let is_replaced =
+                move || controllers.leader().is_some_and(|now| now.address != address);
             let Controllers { way, end, .. } = &*self.controllers;
             let connection = Connection::open_unless(&leader.address, way, end, is_replaced)?;
             *self.controllers.abilities.lock() = Arc::new(connection.abilities.clone());

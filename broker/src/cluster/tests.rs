@@ -338,7 +338,8 @@ fn a_request_leaves_a_silent_controller_when_another_one_leads() {
             std::thread::park();
         }
     });
-    let active = controller(|(_, version, _)| written(&BrokerHeartbeatResponse::default(), version));
+    let active =
+        controller(|(_, version, _)| written(&BrokerHeartbeatResponse::default(), version));
     let controllers = led_by(&mute);
     let mut line = Line::new(&controllers);
     let (answer, answered) = channel();

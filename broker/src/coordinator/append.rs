@@ -1,4 +1,4 @@
-//! Appends the changes of a coordinator to its topic, and reads them back.
+//! Makes batches of the changes of a coordinator, and reads them back.
 
 #![forbid(unsafe_code)]
 
@@ -7,6 +7,10 @@ use bytes::Bytes;
 use loglane::format::{BatchBuilder, BatchFault, Codec};
 use loglane::{Offset, Partition, Records};
 use loglane_protocol::ResponseError as Code;
+
+/// A record has at most this number of bytes beside its key and its value, and a batch this number beside its records.
+const RECORD_BYTES: usize = 24;
+const HEADER_BYTES: usize = 61;
 
 /// A key, and its value or a tombstone.
 pub(crate) type Change = (Bytes, Option<Bytes>);
@@ -20,7 +24,7 @@ pub(crate) enum NotStored {
 }
 
 impl NotStored {
-    fn of(why: Uncommitted) -> NotStored {
+    pub(super) fn of(why: Uncommitted) -> NotStored {
         match why {
             Uncommitted::Log(loglane::Error::NoSpace { .. }) => NotStored::DiskIsFull,
             why => NotStored::Failed(why.code()),
@@ -50,21 +54,33 @@ pub(crate) fn coordinator_code(code: Code) -> Code {
     }
 }
 
-/// Appends changes in one batch, which has its place in the log when this returns. `done` runs when the batch is committed or has failed, and
-/// gets the offset behind it.
-pub(crate) fn append(
-    leader: &Leader,
+/// The batches for changes, which are one unless `may_split` is set. It is an error if the log would refuse them for their size.
+pub(super) fn batches(
+    log: &Partition,
     now_ms: i64,
     changes: &[Change],
-    done: impl FnOnce(Result<Offset, NotStored>) + Send + 'static,
-) {
-    match batch_of(BatchBuilder::new(Codec::None), now_ms, changes) {
-        Ok(batch) => leader.append(
-            |log, options| log.start_append(batch, options),
-            |end| done(end.map_err(NotStored::of)),
-        ),
-        Err(why) => done(Err(why)),
+    may_split: bool,
+) -> Result<Bytes, NotStored> {
+    let config = log.config();
+    let (batch_max, all_max) = (config.batch_bytes_max as usize, config.segment_bytes as usize);
+    let (mut all, mut rest) = (Vec::new(), changes);
+    while !rest.is_empty() {
+        let mut bytes = HEADER_BYTES;
+        let fitting = rest.iter().take_while(|(key, value)| {
+            bytes += RECORD_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
+            bytes <= batch_max || !may_split
+        });
+        let (first, later) = rest.split_at(fitting.count().max(1));
+        let batch = batch_of(BatchBuilder::new(Codec::None), now_ms, first)?;
+        if batch.len() > batch_max || all.len() + batch.len() > all_max {
+            let (partition, bytes) = (log.name(), all.len() + batch.len());
+            tracing::warn!(%partition, bytes, "a request is refused, since its records are too large for max.message.bytes or segment.bytes");
+            return Err(NotStored::Failed(Code::MessageTooLarge));
+        }
+        all.extend_from_slice(&batch);
+        rest = later;
     }
+    Ok(all.into())
 }
 
 /// Appends changes that become valid when the transaction of this producer is committed. `done` runs when they are on this broker's disk, and

@@ -3,6 +3,7 @@
 //! ```text
 //! run ─▶ Inbox ─▶ not loaded ─▶ the task waits while another thread reads the partition
 //!                 loaded     ─▶ Turn, for one task at a time
+//!                 resigned   ─▶ NOT_COORDINATOR
 //! ```
 //!
 //! One thread at a time runs the tasks of a partition: the thread that adds a task while no other thread runs any. Other threads only add
@@ -35,22 +36,23 @@ pub(crate) trait State: Sized + Send + 'static {
     /// Continues what was under way when the broker ended. This runs after the state is loaded, and before the tasks that have waited.
     fn begin(turn: &mut Turn<'_, Self>);
 
-    /// Ends what is under way, since the topic was deleted or there was an election.
+    /// Ends what is under way, since the topic was deleted or there was an election. This is the last turn, and it can store nothing.
     fn end(turn: &mut Turn<'_, Self>);
 
     /// Runs at the time that [`Turn::set_alarm`] was given.
     fn alarm(turn: &mut Turn<'_, Self>);
 }
 
-/// A task for the state. It gets an error if the state cannot be loaded.
+/// A task for the state. It gets an error if the state cannot be loaded, or the coordinator has resigned.
 type Task<S> = Box<dyn FnOnce(Result<&mut Turn<'_, S>, Code>) + Send>;
 
 pub(crate) struct Part<S: State> {
     topic: Arc<Topic>,
     number: i32,
     context: Weak<Context>,
-    /// In a cluster: whether this broker led the partition when the part was made.
-    elected: Option<Result<Leader, Code>>,
+    /// In a cluster: whether this broker led the partition when the part was made. It is an error after the coordinator has resigned, so that the
+    /// part does not keep the log open.
+    elected: Option<Mutex<Result<Leader, Code>>>,
     pub(crate) with: S::With,
     inbox: Mutex<Inbox<S>>,
 }
@@ -74,6 +76,8 @@ enum Phase<S: State> {
     /// With the tasks that wait until the state is loaded.
     Loading(Vec<Task<S>>),
     Loaded(Box<Loaded<S>>),
+    /// No other phase follows.
+    Resigned,
 }
 
 struct Loaded<S: State> {
@@ -89,52 +93,41 @@ impl<S: State> Part<S> {
         with: S::With,
     ) -> Arc<Part<S>> {
         let inbox = Inbox { events: VecDeque::new(), phase: Some(Phase::Unloaded) };
-        let elected = context.elected(topic, number);
+        let elected = context.elected(topic, number).map(Mutex::new);
         let (topic, context) = (Arc::clone(topic), Arc::downgrade(context));
         Arc::new(Part { topic, number, context, elected, with, inbox: Mutex::new(inbox) })
     }
 
     /// Whether this broker is the coordinator, and has been since the part was made.
     pub(crate) fn is_here(&self) -> bool {
-        self.elected.as_ref().is_none_or(|elected| elected.as_ref().is_ok_and(Leader::is_current))
+        self.elected().is_none_or(|elected| elected.is_ok_and(|leader| leader.is_current()))
+    }
+
+    fn elected(&self) -> Option<Result<Leader, Code>> {
+        self.elected.as_ref().map(|elected| elected.lock().clone())
     }
 
     /// Whether the part can go on for this topic. If not, a new one takes its place.
     pub(super) fn holds_for(&self, topic: &Topic, context: &Context) -> bool {
         let is_elected = || context.elected(topic, self.number).is_some_and(|now| now.is_ok());
         self.topic.id == topic.id
-            && match self.elected {
+            && match self.elected() {
                 Some(Err(_)) => !is_elected(),
                 _ => self.is_here(),
             }
     }
 
-    /// Runs the task of a request, as [`Part::run`] does. It gets an error unless this broker is the coordinator.
-    pub(crate) fn serve(
-        self: &Arc<Self>,
-        task: impl FnOnce(Result<&mut Turn<'_, S>, Code>) + Send + 'static,
-    ) {
-        if !self.is_here() {
-            return task(Err(Code::NotCoordinator));
-        }
-        self.run(|turn| {
-            task(
-                turn.and_then(|turn| {
-                    turn.part.is_here().then_some(turn).ok_or(Code::NotCoordinator)
-                }),
-            )
-        });
-    }
-
-    /// Runs a task after all tasks that came before. The first task makes another thread load the partition.
+    /// Runs a task after all tasks that came before. The first task makes another thread load the partition. A task gets an error unless this
+    /// broker is the coordinator.
     pub(crate) fn run(
         self: &Arc<Self>,
         task: impl FnOnce(Result<&mut Turn<'_, S>, Code>) + Send + 'static,
     ) {
         // The context exists until the last request has ended.
         let Some(context) = self.context.upgrade() else { return };
+        let is_here = self.is_here();
         let mut inbox = self.inbox();
-        match inbox.phase.take_if(|phase| matches!(phase, Phase::Loaded(_))) {
+        match inbox.phase.take_if(|phase| is_here && matches!(phase, Phase::Loaded(_))) {
             // No other task waits or runs.
             Some(Phase::Loaded(mut loaded)) => {
                 drop(inbox);
@@ -143,6 +136,11 @@ impl<S: State> Part<S> {
             }
             _ => self.post(&context, inbox, Event::Task(Box::new(task))),
         }
+    }
+
+    /// Goes on with work that an earlier turn has begun, unless the coordinator has resigned. No request may wait for this task.
+    pub(crate) fn resume(self: &Arc<Self>, task: impl FnOnce(&mut Turn<'_, S>) + Send + 'static) {
+        self.run(|turn| turn.map(task).unwrap_or_default());
     }
 
     pub(super) fn topic_id(&self) -> loglane::Uuid {
@@ -214,6 +212,10 @@ impl<S: State> Part<S> {
                 return;
             };
             drop(inbox);
+            // The replica learns of an election before the part is told.
+            if !self.is_here() {
+                phase = self.end(context, phase);
+            }
             phase = self.handle(context, phase, event);
         }
     }
@@ -237,10 +239,16 @@ impl<S: State> Part<S> {
                 tasks.push(task);
                 Phase::Loading(tasks)
             }
+            (Phase::Resigned, Event::Task(task)) => {
+                task(Err(Code::NotCoordinator));
+                Phase::Resigned
+            }
             (Phase::Loading(tasks), Event::Loaded(Ok(mut loaded))) => {
-                let mut turn = self.turn(context, &mut loaded);
-                S::begin(&mut turn);
-                tasks.into_iter().for_each(|task| task(Ok(&mut turn)));
+                // The tasks that have waited come before those that `begin` adds.
+                let mut inbox = self.inbox();
+                tasks.into_iter().rev().for_each(|task| inbox.events.push_front(Event::Task(task)));
+                drop(inbox);
+                S::begin(&mut self.turn(context, &mut loaded));
                 Phase::Loaded(loaded)
             }
             (Phase::Loading(tasks), Event::Loaded(Err(code))) => {
@@ -248,21 +256,32 @@ impl<S: State> Part<S> {
                 // The next task causes another attempt.
                 Phase::Unloaded
             }
-            (Phase::Loading(mut tasks), Event::Gone) => {
-                // Only after loading it is known what was under way.
-                tasks.push(Box::new(|turn| {
-                    if let Ok(turn) = turn {
-                        S::end(turn);
-                    }
-                }));
-                Phase::Loading(tasks)
+            // Only after loading it is known what was under way.
+            (Phase::Resigned, Event::Loaded(Ok(loaded))) => {
+                self.end(context, Phase::Loaded(loaded))
             }
-            (Phase::Loaded(mut loaded), Event::Gone) => {
-                S::end(&mut self.turn(context, &mut loaded));
-                Phase::Loaded(loaded)
-            }
-            (phase, Event::Loaded(_) | Event::Gone) => phase,
+            (phase, Event::Gone) => self.end(context, phase),
+            (phase, Event::Loaded(_)) => phase,
         }
+    }
+
+    /// Fails all requests that wait, and drops the state and the log.
+    fn end(self: &Arc<Self>, context: &Arc<Context>, phase: Phase<S>) -> Phase<S> {
+        if let Some(elected) = &self.elected {
+            *elected.lock() = Err(Code::NotCoordinator);
+        }
+        match phase {
+            Phase::Loading(tasks) => {
+                tasks.into_iter().for_each(|task| task(Err(Code::NotCoordinator)));
+            }
+            Phase::Loaded(mut loaded) => {
+                let mut turn = self.turn(context, &mut loaded);
+                turn.fail_writes();
+                S::end(&mut turn);
+            }
+            Phase::Unloaded | Phase::Resigned => {}
+        }
+        Phase::Resigned
     }
 
     /// Has another thread read the partition to its end. The high watermark of a new leader lags, and acknowledged records may lie above it. So
@@ -275,7 +294,7 @@ impl<S: State> Part<S> {
                 this.post(&context, this.inbox(), Event::Loaded(loaded));
             });
         };
-        match &self.elected {
+        match self.elected() {
             Some(Ok(leader)) if leader.log().high_watermark() < leader.log().log_end_offset() => {
                 leader.commit(leader.log().log_end_offset(), read)
             }
@@ -285,105 +304,8 @@ impl<S: State> Part<S> {
 
     fn load(&self, context: &Context) -> Result<Box<Loaded<S>>, Code> {
         let alone = || context.topics.partition(&self.topic, self.number).map(Leader::Alone);
-        let leader = self.elected.clone().unwrap_or_else(alone)?;
+        let leader = self.elected().unwrap_or_else(alone)?;
         let state = S::load(context, leader.log())?;
         Ok(Box::new(Loaded { log: Log::new(leader), state }))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::coordinator::records;
-    use crate::{Options, Server};
-    use bytes::Bytes;
-    use loglane::SettingsChange;
-    use std::path::Path;
-    use std::sync::mpsc::channel;
-
-    /// The values of all records, until the topic is deleted.
-    #[derive(Default)]
-    struct Values {
-        all: Vec<Bytes>,
-        is_over: bool,
-    }
-
-    impl State for Values {
-        type With = ();
-
-        fn load(_: &Context, partition: &Partition) -> Result<Values, Code> {
-            let all = records(partition).map(|record| record.unwrap().value.unwrap());
-            Ok(Values { all: all.collect(), is_over: false })
-        }
-
-        fn begin(_: &mut Turn<'_, Values>) {}
-
-        fn end(turn: &mut Turn<'_, Values>) {
-            turn.state.is_over = true;
-        }
-
-        fn alarm(_: &mut Turn<'_, Values>) {}
-    }
-
-    fn start(dir: &Path) -> (Server, Arc<Topic>) {
-        let mut options = Options::new(dir);
-        options.listen.set_port(0);
-        let server = Server::start(options).unwrap();
-        let topic = server.broker().topics.create("t", 1, &SettingsChange::new()).unwrap();
-        (server, topic)
-    }
-
-    #[test]
-    fn tasks_run_in_their_order_and_what_follows_an_append_in_that_of_the_log() {
-        let dir = tempfile::tempdir().unwrap();
-        let (server, topic) = start(dir.path());
-        let part = || Part::<Values>::new(&topic, 0, &server.broker().context, ());
-        let (written, loaded) = (part(), part());
-        let (sender, stored) = channel();
-        let values: Vec<Bytes> = (0..50).map(|number| Bytes::from(format!("{number}"))).collect();
-        for value in values.clone() {
-            let sender = sender.clone();
-            written.run(move |turn| {
-                let turn = turn.unwrap();
-                turn.state.all.push(value.clone());
-                turn.store(&[(value.clone(), Some(value.clone()))], move |turn, place| {
-                    sender.send((value, place.unwrap(), turn.state.all.len())).unwrap();
-                });
-            });
-        }
-        let stored: Vec<_> = stored.iter().take(values.len()).collect();
-        assert!(stored.iter().map(|(value, ..)| value).eq(&values));
-        assert!(stored.is_sorted_by(|(_, place, _), (_, next, _)| place < next));
-        let (sender, found) = channel();
-        loaded.run(move |turn| sender.send(turn.unwrap().state.all.clone()).unwrap());
-        assert_eq!(found.recv().unwrap(), values, "another one reads what was written");
-        server.stop().unwrap();
-    }
-
-    #[test]
-    fn a_topic_that_is_deleted_while_it_is_read_ends_when_that_is_done() {
-        let dir = tempfile::tempdir().unwrap();
-        let (server, topic) = start(dir.path());
-        let context = &server.broker().context;
-        // All threads that read partitions have something to do.
-        let (go_on, waits) = channel::<()>();
-        let waits = Arc::new(Mutex::new(waits));
-        for _ in 0..8 {
-            let waits = Arc::clone(&waits);
-            context.disk.read(move || assert!(waits.lock().recv().is_err()));
-        }
-        let part = Part::<Values>::new(&topic, 0, context, ());
-        let (sender, found) = channel();
-        let look = || {
-            let sender = sender.clone();
-            part.run(move |turn| sender.send(turn.unwrap().state.is_over).unwrap());
-        };
-        look();
-        assert!(!part.is_loaded() && found.try_recv().is_err());
-        part.resign();
-        look();
-        drop(go_on);
-        assert_eq!([found.recv().unwrap(), found.recv().unwrap()], [false, true]);
-        server.stop().unwrap();
     }
 }

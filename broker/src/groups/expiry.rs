@@ -175,7 +175,7 @@ mod tests {
             look(&self.server.broker().groups, &self.watch);
             // Tombstones take effect when they are on disk.
             let (sender, done) = channel();
-            self.run(group, move |turn, _| turn.after_all(move |_| sender.send(()).unwrap()));
+            self.run(group, move |turn, _| turn.after_all(move |_, _| sender.send(()).unwrap()));
             done.recv().unwrap();
             self.run(group, |turn, id| match turn.offset(&id, &"t".into(), 0, false) {
                 Found::Offset(committed) => Some(committed.offset),

@@ -74,10 +74,11 @@ pub(super) fn replay(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::coordinator::{append, write_in_transaction};
+    use crate::coordinator::{built, write_in_transaction};
     use crate::groups::Found;
     use crate::groups::records::{Committed, offset_key};
     use crate::leader::Leader;
+    use loglane::format::{BatchBuilder, Codec};
     use loglane::{AppendOptions, Config, Engine, TransactionMarker, TransactionOutcome, Uuid};
     use loglane_protocol::StrBytes;
     use std::sync::mpsc::channel;
@@ -93,13 +94,20 @@ mod tests {
                 Committed { offset, leader_epoch, metadata, committed_ms, expires_ms, topic_id };
             let changes = [(offset_key("g", "t", partition), Some(value.write()))];
             let (sender, stored) = channel();
-            let done = move |result| sender.send(result).unwrap();
             let leader = Leader::Alone(self.0.clone());
             match producer {
-                Some(id) => write_in_transaction(&leader, (id, 0), 0, &changes, done),
-                None => append(&leader, 0, &changes, done),
+                Some(id) => write_in_transaction(&leader, (id, 0), 0, &changes, move |end| {
+                    sender.send(end.is_ok()).unwrap()
+                }),
+                None => {
+                    let batch = built(BatchBuilder::new(Codec::None), 0, &changes).unwrap();
+                    leader.append(
+                        |log, options| log.start_append(batch, options),
+                        move |end| sender.send(end.is_ok()).unwrap(),
+                    );
+                }
             }
-            stored.recv().unwrap().unwrap();
+            assert!(stored.recv().unwrap());
         }
 
         fn end(&self, producer_id: i64, outcome: TransactionOutcome) {

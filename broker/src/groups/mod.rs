@@ -9,8 +9,9 @@
 //!                              __consumer_offsets, in records of `records`
 //! ```
 //!
-//! If an answer tells that something is stored, it is on disk before the answer is sent. The first request for a group makes the broker read
-//! the group's partition, and waits until that is done.
+//! If an answer tells that something is stored, it is on disk before the answer is sent. Only who is in a group may stay in memory
+//! while the disk is full, so that consumers can read. The first request for a group makes the broker read the group's partition, and
+//! waits until that is done.
 
 #![forbid(unsafe_code)]
 
@@ -86,13 +87,14 @@ impl Groups {
             let coordinator = coordinators
                 .and_then(|all| part_of(all, &group).ok_or(Code::CoordinatorNotAvailable));
             match coordinator {
-                Ok(coordinator) => coordinator.serve(task),
+                Ok(coordinator) => coordinator.run(task),
                 Err(code) => task(Err(code)),
             }
         });
     }
 
-    /// Runs a task in the turn of each partition that this broker coordinates, and calls `done` with the results.
+    /// Runs a task in the turn of each partition that this broker coordinates, and calls `done` with the results. A partition whose coordinator
+    /// resigns meanwhile has no result.
     pub(crate) fn run_all<T: Send + 'static>(
         &self,
         task: impl Fn(Result<&mut Turn<'_>, Code>) -> T + Clone + Send + 'static,
@@ -100,10 +102,12 @@ impl Groups {
     ) {
         let coordinators = self.coordinators();
         let coordinators: Vec<_> = coordinators.iter().filter(|one| one.is_here()).collect();
-        let gather = Gather::new(coordinators.len(), done);
+        let gather = Gather::new(coordinators.len(), |results: Vec<Option<T>>| {
+            done(results.into_iter().flatten().collect());
+        });
         for (place, coordinator) in coordinators.iter().enumerate() {
-            let (gather, task) = (Arc::clone(&gather), task.clone());
-            coordinator.run(move |turn| gather.set(place, task(turn)));
+            let (gather, task, this) = (Arc::clone(&gather), task.clone(), Arc::clone(coordinator));
+            coordinator.run(move |turn| gather.set(place, this.is_here().then(|| task(turn))));
         }
     }
 
@@ -135,12 +139,9 @@ impl Groups {
     ) {
         let number = usize::try_from(partition_number).unwrap_or(usize::MAX);
         if let Some(coordinator) = self.coordinators().get(number) {
-            coordinator.serve(move |turn| {
-                // If the partition could not be loaded, the next attempt finds the marker.
-                if let Ok(turn) = turn {
-                    turn.state.table.end_transaction(producer_id, is_committed);
-                }
-            });
+            // If the partition could not be loaded, the next attempt finds the marker.
+            coordinator
+                .resume(move |turn| turn.state.table.end_transaction(producer_id, is_committed));
         }
     }
 

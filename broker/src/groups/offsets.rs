@@ -103,7 +103,7 @@ impl Offsets {
         let entry = self.entry(topic, partition);
         match producer {
             Some(producer) => drop(entry.pending.insert(producer, placed)),
-            None => entry.committed = Some(placed),
+            None => entry.commit(placed),
         }
     }
 
@@ -117,11 +117,8 @@ impl Offsets {
     /// A producer's transaction has ended.
     pub(super) fn end_transaction(&mut self, producer: i64, is_committed: bool) {
         for entry in self.topics.values_mut().flat_map(BTreeMap::values_mut) {
-            let Some(placed) = entry.pending.remove(&producer) else { continue };
-            let is_later =
-                entry.committed.as_ref().is_none_or(|known| known.position < placed.position);
-            if is_committed && is_later {
-                entry.committed = Some(placed);
+            if let Some(placed) = entry.pending.remove(&producer).filter(|_| is_committed) {
+                entry.commit(placed);
             }
         }
         self.drop_empty();
@@ -183,6 +180,13 @@ impl Offsets {
 }
 
 impl Entry {
+    /// Makes an offset valid, unless the log has a later one.
+    fn commit(&mut self, placed: Placed) {
+        if self.committed.as_ref().is_none_or(|known| known.position <= placed.position) {
+            self.committed = Some(placed);
+        }
+    }
+
     fn is_empty(&self) -> bool {
         self.committed.is_none() && self.under_way == 0 && self.pending.is_empty()
     }

@@ -1,20 +1,20 @@
-//! Groups of which the log has many records: what has changed, and what the log lacks while the disk is full.
+//! Groups of which the log has many records: how their changes are stored, and undone if the log does not take them.
+//!
+//! Such a group keeps a copy of its records. A change is undone in this copy, and the group is then read from it as from the log.
 
 #![forbid(unsafe_code)]
 
-use super::table::Group;
+use super::Code;
+use super::records::group_key;
+use super::table::{Members, Records, Table};
 use super::turn::Turn;
-use super::{Code, NotStored};
-use crate::coordinator::{Change, read_key, write_key, write_value};
+use crate::coordinator::{Change, Fate, read_key, write_key, write_value};
 use bytes::Bytes;
 use loglane_protocol::messages::{ConsumerGroupMemberMetadataKey, GroupMetadataKey};
 use loglane_protocol::{Message, StrBytes};
-use std::collections::BTreeSet;
 
 /// What a record of a group is about.
 pub(super) trait Subject: Clone + Ord + Send + 'static {
-    type Of: Recorded<About = Self>;
-
     /// The subject of a record of this kind; `part` is what its key has behind the group. `None` if the key lacks it.
     fn new(kind: i16, part: Option<StrBytes>) -> Option<Self>;
 
@@ -58,104 +58,113 @@ pub(super) fn to_log<S: Subject>(id: &StrBytes, changes: &Changes<S>) -> Vec<Cha
 pub(super) trait Recorded: Sized {
     type About: Subject;
 
-    /// The group, if it is one of this protocol.
-    fn of(group: &mut Group) -> Option<&mut Self>;
-
     /// Records that say all of it.
     fn all(&self) -> Changes<Self::About>;
 
-    /// What the log has of it in an older state, or not at all.
-    fn unstored(&mut self) -> &mut BTreeSet<Self::About>;
+    /// Takes over what no record says, such as when sessions end, from the group as it was before an undo.
+    fn go_on_from(&mut self, before: Self);
+}
 
-    /// Changes are not in the log, though the group has gone on with them.
-    fn not_stored(&mut self, changes: Changes<Self::About>) {
-        self.unstored().extend(changes.into_iter().map(|(about, _)| about));
-    }
-
-    /// Changes with all that the log lacks from before.
-    fn with_unstored(&mut self, changes: Changes<Self::About>) -> Changes<Self::About> {
-        if self.unstored().is_empty() {
-            return changes;
-        }
-        let known = self.all();
-        let is_gone = |about: &Self::About| known.iter().all(|(other, _)| other != about);
-        let mut unstored = std::mem::take(self.unstored());
-        unstored.extend(changes.into_iter().map(|(about, _)| about));
-        // Kafka wants tombstones for the parts of a member from the last to the first.
-        let gone = unstored.into_iter().rev().filter(is_gone).map(|about| (about, None));
-        let mut changes: Changes<Self::About> = gone.collect();
-        changes.extend(known);
-        changes
-    }
+/// A group has changed its protocol.
+pub(super) struct Conversion {
+    /// What the log needs for that.
+    pub(super) changes: Vec<Change>,
+    /// What the group was before.
+    members: Members,
+    records: Records,
+    was_stored: bool,
 }
 
 impl Turn<'_> {
-    /// Writes what has changed in a group, behind what comes first. `done` is told when the log has the whole group on disk: the answer may
-    /// tell what an earlier request has changed, whose append has failed.
+    /// Gives a group another protocol. The result has the tombstones for the earlier one, and goes to [`Turn::store_conversion`].
+    pub(super) fn convert(&mut self, id: &StrBytes, to: Members) -> Conversion {
+        let group = self.state.table.groups.entry(id.clone()).or_default();
+        let has_records = group.is_stored || !group.is_classic();
+        let changes = if has_records { group.tombstones(id) } else { Vec::new() };
+        let was_stored = std::mem::take(&mut group.is_stored);
+        let records = std::mem::take(&mut group.records);
+        let mut members = std::mem::replace(&mut group.members, to);
+        self.interrupt(&mut members, Code::RebalanceInProgress);
+        Conversion { changes, members, records, was_stored }
+    }
+
+    /// Stores what has changed in a group. `done` runs when this and all earlier changes of the group are committed, since an answer may tell of
+    /// them.
     pub(super) fn store_changes<S: Subject>(
         &mut self,
         id: &StrBytes,
-        mut first: Vec<Change>,
         changes: Changes<S>,
         done: impl FnOnce(Result<(), Code>) + Send + 'static,
     ) {
-        self.watch(id);
-        let id = id.clone();
-        if first.is_empty() && changes.is_empty() && !self.lacks::<S>(&id) {
-            return self.after_all(move |turn| turn.when_whole::<S>(&id, done));
-        }
-        let changes = match self.group(&id).and_then(S::Of::of) {
-            Some(group) => group.with_unstored(changes),
-            None => changes,
-        };
-        first.extend(to_log(&id, &changes));
-        self.store(&first, move |turn, stored| {
-            if let Some(known) = turn.group(&id)
-                && let Some(group) = S::Of::of(known)
-            {
-                if stored.is_err() {
-                    // The log may have nothing of a group that has only changed its protocol.
-                    group.not_stored(if changes.is_empty() { group.all() } else { changes });
-                }
-                known.is_behind = false;
-            }
-            match stored {
-                Ok(_) => turn.when_whole::<S>(&id, done),
-                Err(NotStored::DiskIsFull) => {
-                    turn.is_behind(&id);
-                    done(Ok(()));
-                }
-                Err(why) => done(Err(why.code())),
-            }
-        });
+        self.store_conversion(id, None, to_log(id, &changes), done);
     }
 
-    /// Whether an append for the group has failed, and the next request has to repeat it. On a full disk only changes are tried again.
-    fn lacks<S: Subject>(&mut self, id: &StrBytes) -> bool {
-        let group = self.group(id).filter(|group| !group.is_behind).and_then(S::Of::of);
-        group.is_some_and(|group| !group.unstored().is_empty())
-    }
-
-    /// Tells `done` that the log has the group. If an append has failed that was under way before, it is repeated first.
-    fn when_whole<S: Subject>(
+    /// Does the same as [`Turn::store_changes`], for a request that may have changed the protocol of the group first.
+    pub(super) fn store_conversion(
         &mut self,
         id: &StrBytes,
+        mut conversion: Option<Conversion>,
+        mut changes: Vec<Change>,
         done: impl FnOnce(Result<(), Code>) + Send + 'static,
     ) {
-        match self.lacks::<S>(id) {
-            // The state is gone, and with it the note of what the log lacks.
-            _ if !self.part.is_here() => done(Err(Code::NotCoordinator)),
-            true => self.store_changes::<S>(id, Vec::new(), Changes::new(), done),
-            false => done(Ok(())),
+        self.watch(id);
+        if let Some(conversion) = &mut conversion {
+            changes.splice(..0, std::mem::take(&mut conversion.changes));
         }
+        if changes.is_empty() {
+            return match self.state.unsettled.contains_key(id) {
+                true => self.after_all_or_postponed(|_, stored| done(stored)),
+                false => done(Ok(())),
+            };
+        }
+        let classic_key = group_key(id.clone());
+        let recorded = changes.iter().filter(|(key, _)| *key != classic_key).cloned();
+        let before = self.group(id).map(|group| group.note(recorded)).unwrap_or_default();
+        let id = super::own(id);
+        *self.state.unsettled.entry(id.clone()).or_default() += 1;
+        let settle = move |turn: &mut Turn<'_>, fate| {
+            match turn.state.unsettled.get_mut(&id) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => drop(turn.state.unsettled.remove(&id)),
+            }
+            if fate == Fate::Undone {
+                match conversion {
+                    Some(conversion) => turn.convert_back(&id, conversion),
+                    None => turn.undo(&id, before),
+                }
+                turn.state.table.drop_unused(&id);
+                turn.watch(&id);
+            }
+        };
+        self.store_or_postpone(&changes, settle, |_, stored| done(stored));
     }
 
-    /// There is room on the disk again: the log gets what it lacks of the group.
-    pub(super) fn store_unstored<S: Subject>(&mut self, id: &StrBytes) {
-        let group = self.group(id).and_then(S::Of::of);
-        let changes = group.map(|group| group.with_unstored(Changes::<S>::new()));
-        if let Some(changes) = changes.filter(|changes| !changes.is_empty()) {
-            self.store_changes(id, Vec::new(), changes, drop);
+    fn convert_back(&mut self, id: &StrBytes, conversion: Conversion) {
+        let group = self.state.table.groups.entry(id.clone()).or_default();
+        (group.records, group.is_stored) = (conversion.records, conversion.was_stored);
+        let mut undone = std::mem::replace(&mut group.members, conversion.members);
+        self.interrupt(&mut undone, Code::RebalanceInProgress);
+    }
+
+    /// Gives the records of a group the values that they had before a change, and makes the group of them.
+    fn undo(&mut self, id: &StrBytes, before: Vec<Change>) {
+        let now = self.now();
+        // An empty group may have been deleted since.
+        let Some(group) = self.group(id).filter(|group| !group.is_classic()) else { return };
+        group.note(before.into_iter().rev());
+        let mut table = Table::default();
+        group.records.iter().for_each(|(key, value)| table.replay(0, None, key, Some(value), now));
+        let read = table.groups.remove(id).unwrap_or_default().members;
+        let undone = std::mem::replace(&mut group.members, read);
+        // A member whose removal is undone gets a new session. The others keep theirs.
+        self.expect_members(id);
+        match (self.group(id).map(|group| &mut group.members), undone) {
+            (Some(Members::Consumer(group)), Members::Consumer(undone)) => {
+                group.go_on_from(*undone)
+            }
+            (Some(Members::Streams(group)), Members::Streams(undone)) => group.go_on_from(*undone),
+            (Some(Members::Share(group)), Members::Share(undone)) => group.go_on_from(*undone),
+            _ => {}
         }
     }
 }

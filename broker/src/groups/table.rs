@@ -11,8 +11,9 @@ use super::share::{self, ShareGroup};
 use super::streams::{self, StreamsGroup};
 use crate::clock::Now;
 use crate::coordinator::Change;
+use bytes::Bytes;
 use loglane_protocol::StrBytes;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Who is in a group, by the protocol that it speaks.
 #[derive(Debug)]
@@ -38,11 +39,28 @@ pub(super) struct Group {
     pub(super) offsets: Offsets,
     /// The log has a record of it, and not only of its offsets.
     pub(super) is_stored: bool,
-    /// The log lacks its last change, for which the disk had no room.
-    pub(super) is_behind: bool,
+    /// It is empty for the classic protocol.
+    pub(super) records: Records,
 }
 
+/// The values that the log has of a group, or is about to get, by their keys. Offsets are not among them.
+pub(super) type Records = BTreeMap<Bytes, Bytes>;
+
 impl Group {
+    /// Notes changes in the copy of the records. Returns what each key had before.
+    pub(super) fn note(&mut self, changes: impl IntoIterator<Item = Change>) -> Vec<Change> {
+        let before = changes.into_iter().map(|(key, value)| match value {
+            Some(value) => (key.clone(), self.records.insert(key, value)),
+            None => (key.clone(), self.records.remove(&key)),
+        });
+        before.collect()
+    }
+
+    /// Replaces all that the group is but its offsets.
+    fn begin_anew(&mut self, members: Members) {
+        (self.members, self.records) = (members, Records::new());
+    }
+
     /// The group, if it speaks the classic protocol.
     pub(super) fn classic(&mut self) -> Option<&mut Classic> {
         match &mut self.members {
@@ -182,7 +200,34 @@ impl Table {
         value: Option<&[u8]>,
         now: Now,
     ) {
-        let is_read = match (Key::read(key), value) {
+        let read = Key::read(key);
+        let recorded = match &read {
+            Some(
+                Key::Consumer { group, .. } | Key::Streams { group, .. } | Key::Share { group, .. },
+            ) => Some(group.clone()),
+            _ => None,
+        };
+        if self.take_in(position, producer, read, value, now).is_none() {
+            return tracing::warn!(
+                position,
+                "a record of __consumer_offsets cannot be read and is left out"
+            );
+        }
+        if let Some(group) = recorded.and_then(|group| self.groups.get_mut(&group)) {
+            group.note([(Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice))]);
+        }
+    }
+
+    /// `None` if the record cannot be read.
+    fn take_in(
+        &mut self,
+        position: i64,
+        producer: Option<i64>,
+        key: Option<Key>,
+        value: Option<&[u8]>,
+        now: Now,
+    ) -> Option<()> {
+        match (key, value) {
             (Some(Key::Offset { group, topic, partition }), Some(value)) => Committed::read(value)
                 .map(|offset| {
                     let placed = Placed::stored(position, offset);
@@ -195,7 +240,7 @@ impl Table {
             (Some(Key::Group { group }), Some(value)) => StoredGroup::read(value).map(|stored| {
                 let known = self.groups.entry(group).or_default();
                 // The later record says which protocol it speaks.
-                known.members = Members::Classic(Classic::load(stored, now));
+                known.begin_anew(Members::Classic(Classic::load(stored, now)));
                 known.is_stored = true;
             }),
             (Some(Key::Group { group }), None) => {
@@ -217,7 +262,7 @@ impl Table {
                 let known = self.groups.entry(group).or_default();
                 known.is_stored = false;
                 if known.consumer().is_none() {
-                    known.members = Members::Consumer(Box::default());
+                    known.begin_anew(Members::Consumer(Box::default()));
                 }
                 known.consumer().and_then(|group| group.replay(about, Some(value)))
             }
@@ -229,7 +274,7 @@ impl Table {
                 let known = self.groups.entry(group).or_default();
                 known.is_stored = false;
                 if known.streams().is_none() {
-                    known.members = Members::Streams(Box::default());
+                    known.begin_anew(Members::Streams(Box::default()));
                 }
                 known.streams().and_then(|group| group.replay(about, Some(value)))
             }
@@ -239,20 +284,16 @@ impl Table {
             }
             (Some(Key::Share { group, about }), value) => {
                 if value.is_some() && self.groups.get_mut(&group).and_then(Group::share).is_none() {
-                    self.groups.entry(group.clone()).or_default().members =
-                        Members::Share(Box::default());
+                    self.groups
+                        .entry(group.clone())
+                        .or_default()
+                        .begin_anew(Members::Share(Box::default()));
                 }
                 let known = self.groups.get_mut(&group).and_then(Group::share);
                 known.map_or(Some(()), |group| group.replay(about, value))
             }
             (Some(Key::Other), _) => Some(()),
             (None, _) => None,
-        };
-        if is_read.is_none() {
-            tracing::warn!(
-                position,
-                "a record of __consumer_offsets cannot be read and is left out"
-            );
         }
     }
 
@@ -285,7 +326,7 @@ impl Table {
         if let Some(known) = self.groups.get_mut(group) {
             known.is_stored = false;
             if known.is_unused() {
-                known.members = Members::default();
+                known.begin_anew(Members::default());
             }
             self.drop_unused(group);
         }

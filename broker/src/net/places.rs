@@ -120,7 +120,8 @@ impl Places {
             taken.is_awaited = true;
             return Room::Full(max);
         }
-        let rates = [taken.rate.as_ref().filter(|_| !is_exempt), own.and_then(|own| own.rate.as_ref())];
+        let rates =
+            [taken.rate.as_ref().filter(|_| !is_exempt), own.and_then(|own| own.rate.as_ref())];
         let wait = rates.into_iter().flatten().map(|rate| rate.wait(now)).max().unwrap_or_default();
         if wait.is_zero() { Room::Free } else { Room::Later(wait) }
     }
@@ -266,7 +267,8 @@ mod tests {
             let places = places.unwrap();
             let fill = |listener| -> Vec<Place> {
                 let take = || places.take(listener, [127, 0, 0, 1].into(), now).ok();
-                std::iter::from_fn(|| (places.room(listener, now) == Room::Free).then(take)?).collect()
+                std::iter::from_fn(|| (places.room(listener, now) == Room::Free).then(take)?)
+                    .collect()
             };
             let taken = [fill(0), fill(1)];
             assert_eq!(taken.each_ref().map(Vec::len), [clients, 16 - clients]);

@@ -54,7 +54,7 @@ impl States {
     /// Has this broker carry an order out, if it is the coordinator.
     pub(crate) fn here(&self, key: Key, order: Order, given: Progress, then: Then) {
         match part_of(&self.topic.parts(&self.context, &()), &key.text()) {
-            Some(part) => part.serve(move |turn| match turn {
+            Some(part) => part.run(move |turn| match turn {
                 Ok(turn) => turn.obey(&key, order, &given, then),
                 Err(code) => then(Err(code)),
             }),

@@ -13,7 +13,7 @@
 use super::progress::{Key, Order, Progress, Stretch, merged, stretches};
 use crate::context::Context;
 use crate::coordinator::{
-    self, Change, NotStored, State, numbered, read_key, read_value, records, write_key, write_value,
+    self, Change, Fate, State, numbered, read_key, read_value, records, write_key, write_value,
 };
 use crate::error::code_of;
 use crate::gather::Gather;
@@ -43,7 +43,7 @@ pub(super) struct Stored {
     pruned_at: i64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Entry {
     progress: Progress,
     snapshot_epoch: i32,
@@ -70,9 +70,7 @@ impl State for Stored {
 
     fn begin(_: &mut Turn<'_>) {}
 
-    fn end(turn: &mut Turn<'_>) {
-        turn.state.entries.clear();
-    }
+    fn end(_: &mut Turn<'_>) {}
 
     fn alarm(_: &mut Turn<'_>) {}
 }
@@ -201,8 +199,7 @@ fn written(kind: i16, key: &Key) -> Bytes {
 }
 
 impl Turn<'_> {
-    /// Carries an order out. `done` runs when its record is committed. After a failure the sender repeats the order, so the log catches up with the
-    /// memory.
+    /// Carries an order out. `done` runs when its record is committed.
     pub(super) fn obey(
         &mut self,
         key: &Key,
@@ -224,8 +221,11 @@ impl Turn<'_> {
             return done(Err(Code::UnknownTopicOrPartition));
         }
         if order == Order::Summary {
-            return done(Ok(told(self.state)));
+            // A group must not learn of a state that may still be undone.
+            let told = told(self.state);
+            return self.after_all(move |_, stored| done(stored.map(|()| told)));
         }
+        let before = self.state.entries.get(key).cloned();
         // A single broker has no other leader to fence. Apache Kafka may have had the directory, and have stored an epoch that the log lacks.
         if order == Order::Read
             && self.context.member.is_none()
@@ -238,8 +238,24 @@ impl Turn<'_> {
             Err(code) => return done(Err(code)),
         };
         let told = told(self.state);
-        self.store(&[change], move |_, stored| done(stored.map(|_| told).map_err(NotStored::code)));
+        self.store_entry(key.clone(), before, change, move |stored| done(stored.map(|()| told)));
         self.prune();
+    }
+
+    /// Stores the change of one entry, which was `before` until now.
+    fn store_entry(
+        &mut self,
+        key: Key,
+        before: Option<Entry>,
+        change: Change,
+        done: impl FnOnce(Result<(), Code>) + Send + 'static,
+    ) {
+        let settle = move |turn: &mut Turn<'_>, fate| match (fate, before) {
+            (Fate::Committed(_), _) => {}
+            (Fate::Undone, Some(before)) => drop(turn.state.entries.insert(key, before)),
+            (Fate::Undone, None) => drop(turn.state.entries.remove(&key)),
+        };
+        self.store(&[change], settle, |_, stored| done(stored));
     }
 
     /// Writes all snapshots anew if the log is long, and then deletes what is before them. Partitions of deleted topics get a tombstone.
@@ -253,11 +269,12 @@ impl Turn<'_> {
         let (context, leader) = (Arc::clone(self.context), self.leader().clone());
         let gone =
             self.state.entries.extract_if(|key, _| context.topics.by_id(&key.topic).is_none());
-        let mut changes: Vec<Change> =
-            gone.map(|(key, _)| (written(SNAPSHOT, &key), None)).collect();
-        changes.extend(
-            self.state.entries.iter_mut().map(|(key, entry)| entry.snapshot(key, context.now_ms())),
-        );
+        let mut changes: Vec<(Change, Key, Entry)> =
+            gone.map(|(key, before)| ((written(SNAPSHOT, &key), None), key, before)).collect();
+        changes.extend(self.state.entries.iter_mut().map(|(key, entry)| {
+            let before = entry.clone();
+            (entry.snapshot(key, context.now_ms()), key.clone(), before)
+        }));
         let gather = Gather::new(changes.len(), move |stored: Vec<bool>| {
             context.disk.run(move || {
                 if !stored.contains(&false)
@@ -267,9 +284,11 @@ impl Turn<'_> {
                 }
             });
         });
-        for (place, change) in changes.into_iter().enumerate() {
+        for (place, (change, key, before)) in changes.into_iter().enumerate() {
             let gather = Arc::clone(&gather);
-            self.store(&[change], move |_, stored| gather.set(place, stored.is_ok()));
+            self.store_entry(key, Some(before), change, move |stored| {
+                gather.set(place, stored.is_ok())
+            });
         }
     }
 }
@@ -279,6 +298,7 @@ mod tests {
     use super::*;
     use crate::internal::SHARE_GROUPS;
     use crate::{Options, Server};
+    use loglane::SettingsChange;
     use std::sync::mpsc::channel;
 
     #[test]
@@ -328,5 +348,18 @@ mod tests {
             "a single broker goes on with the epoch of its log"
         );
         ask(&server, "busy", Order::Write, (2, 1), 400).unwrap();
+
+        let log = server.broker().engine.partition(SHARE_GROUPS, 0).unwrap();
+        log.configure(&SettingsChange::new().set("max.message.bytes", "61").unwrap()).unwrap();
+        for (group, order) in
+            [("busy", Order::Write), ("idle", Order::Delete), ("new", Order::Initialize)]
+        {
+            assert_eq!(ask(&server, group, order, (2, 1), 500), Err(Code::UnknownServerError));
+        }
+        assert_eq!(
+            ["idle", "busy", "new"].map(|group| ask(&server, group, Order::Summary, (0, 0), 0)),
+            [Ok(7), Ok(400), Ok(-1)],
+            "orders that the log refuses are undone"
+        );
     }
 }

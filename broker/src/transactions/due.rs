@@ -5,21 +5,20 @@
 
 use super::ending::decide;
 use super::log::Turn;
-use super::{Producer, Transactions, new_producer_id};
+use super::{Transactions, new_producer_id};
 use crate::clock::Now;
 use loglane::io::DateWatch;
-use loglane_protocol::ResponseError as Code;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The open transactions of a partition are checked at most once in this time.
 const BETWEEN_MS: i64 = 100;
-/// If a transaction cannot be aborted, the next attempt comes after this time.
-const AGAIN_MS: i64 = 1_000;
 /// The coordinator looks for unused ids this often, as Kafka does.
 const SWEEP_EVERY: Duration = Duration::from_secs(60 * 60);
-/// At most this number of ids is forgotten at once, since their tombstones are one batch.
-const FORGOTTEN_MAX: usize = 1_000;
+/// The ids that are forgotten at once have this size at most, since their tombstones are one batch.
+const FORGOTTEN_BYTES: usize = 256 << 10;
+/// A tombstone has at most this number of bytes beside its id.
+const TOMBSTONE_BYTES: usize = 32;
 
 impl Turn<'_> {
     /// Aborts transactions that are open for too long, and fences their producers.
@@ -44,25 +43,16 @@ impl Turn<'_> {
         let mut next = transaction.clone();
         next.abort(new_producer_id, now.date_ms);
         tracing::info!(id = &**id, timeout_ms = next.timeout_ms, "a transaction timed out");
-        let part = Arc::clone(self.part);
-        let look_again = move |turn: Result<&mut Turn<'_>, Code>| {
-            if let Ok(turn) = turn {
-                turn.set_alarm(turn.now().steady_ms + AGAIN_MS);
-            }
-        };
-        let reply = Box::new(move |aborted: Result<Producer, Code>| {
-            if aborted.is_err() {
-                part.run(look_again);
-            }
-        });
-        decide(self, id, next, reply);
+        decide(self, id, next, Box::new(drop));
     }
 
     fn forget_unused(&mut self) {
         let expiration_ms = self.context.options.transactional_id_expiration.as_millis();
         let expiration_ms = i64::try_from(expiration_ms).unwrap_or(i64::MAX);
         let unused = self.state.unused(self.now(), expiration_ms);
-        unused.chunks(FORGOTTEN_MAX).for_each(|ids| self.forget(ids));
+        let longest = unused.iter().map(|id| id.len()).max().unwrap_or_default();
+        let count = (FORGOTTEN_BYTES / (TOMBSTONE_BYTES + longest)).max(1);
+        unused.chunks(count).for_each(|ids| self.forget(ids));
     }
 }
 
@@ -83,17 +73,13 @@ pub(super) fn sweep_later(all: &Arc<Transactions>, watch: DateWatch) {
 
 fn sweep(all: &Transactions) {
     for log in all.logs().iter().filter(|log| log.is_loaded()) {
-        log.run(|turn| {
-            if let Ok(turn) = turn {
-                turn.forget_unused();
-            }
-        });
+        log.resume(|turn| turn.forget_unused());
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Partitions, State};
+    use super::super::{Partitions, Producer, State};
     use super::*;
     use crate::clock::TestClock;
     use crate::{Options, Server};

@@ -9,13 +9,14 @@ use super::log::{Log, Turn};
 use super::transaction::{Producer, State, Transaction};
 use crate::cluster::{Marking, Member};
 use crate::context::Context;
+use crate::coordinator::Fate;
 use crate::internal::OFFSETS;
 use crate::leader::Uncommitted;
 use crate::sync::Mutex;
 use loglane::{Error, ProducerFault, TransactionMarker, TransactionOutcome};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::{BrokerId, TopicName};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -48,44 +49,53 @@ struct Place {
     coordinator_epoch: i32,
 }
 
-/// Stores a decision, and then carries it out.
+/// Stores a decision, and carries it out when it is committed. That may be after the client has got an error for waiting too long.
 pub(super) fn decide(turn: &mut Turn<'_>, id: &str, decided: Transaction, reply: Reply) {
-    let (own, transaction, now) = (id.to_owned(), decided.clone(), turn.now());
-    turn.write(id, decided, now, move |turn, written| match written {
-        Ok(()) => carry_out(turn, own, transaction, Some(reply)),
-        Err(code) => reply(Err(code)),
+    let (ending, now) = (Ending::new(turn, id, decided.clone(), Some(reply)), turn.now());
+    let waiting = Arc::clone(&ending);
+    let settle = move |turn: &mut Turn<'_>, fate| {
+        if fate != Fate::Undone {
+            ending.carry_out(turn.epoch());
+        }
+    };
+    turn.write(id, decided, now, settle, move |_, written| {
+        if let Err(code) = written {
+            waiting.reply(Err(code));
+        }
     });
 }
 
 /// Carries out a decision that is stored already. No client waits for it.
 pub(super) fn finish(turn: &Turn<'_>, id: &str, decided: Transaction) {
-    carry_out(turn, id.to_owned(), decided, None);
-}
-
-fn carry_out(turn: &Turn<'_>, id: String, decided: Transaction, reply: Option<Reply>) {
-    let coordinator_epoch = turn.epoch();
-    let places = decided.partitions.iter().flat_map(|(topic, numbers)| {
-        numbers.iter().map(move |number| Place {
-            topic: topic.clone(),
-            number: *number,
-            coordinator_epoch,
-        })
-    });
-    let places: Vec<Place> = places.collect();
-    let ending = Arc::new(Ending {
-        context: Arc::clone(turn.context),
-        log: Arc::clone(turn.part),
-        id,
-        decided,
-        left: AtomicUsize::new(places.len() + 1),
-        reply: Mutex::new(reply),
-        failures: AtomicU32::new(0),
-    });
-    ending.mark(places);
-    ending.one_less();
+    Ending::new(turn, id, decided, None).carry_out(turn.epoch());
 }
 
 impl Ending {
+    fn new(turn: &Turn<'_>, id: &str, decided: Transaction, reply: Option<Reply>) -> Arc<Ending> {
+        let places: usize = decided.partitions.values().map(BTreeSet::len).sum();
+        Arc::new(Ending {
+            context: Arc::clone(turn.context),
+            log: Arc::clone(turn.part),
+            id: id.to_owned(),
+            decided,
+            left: AtomicUsize::new(places + 1),
+            reply: Mutex::new(reply),
+            failures: AtomicU32::new(0),
+        })
+    }
+
+    fn carry_out(self: &Arc<Ending>, coordinator_epoch: i32) {
+        let places = self.decided.partitions.iter().flat_map(|(topic, numbers)| {
+            numbers.iter().map(move |number| Place {
+                topic: topic.clone(),
+                number: *number,
+                coordinator_epoch,
+            })
+        });
+        self.mark(places.collect());
+        self.one_less();
+    }
+
     /// Has the marker written to partitions.
     fn mark(self: &Arc<Ending>, places: Vec<Place>) {
         match &self.context.member {
@@ -235,33 +245,34 @@ impl Ending {
     /// after a crash, the markers are written once more.
     fn complete(self: &Arc<Ending>) {
         let this = Arc::clone(self);
-        self.log.run(move |turn| {
-            let Ok(turn) = turn else { return };
-            if turn.state.is_in_doubt(&this.id) {
-                return this.again(Ending::complete);
-            }
-            // If the topic was deleted, nothing is known of it any more.
+        self.log.resume(move |turn| {
             if turn.state.get(&this.id) != Some(&this.decided) {
                 return;
             }
             let (mut next, now) = (this.decided.clone(), turn.now());
             next.complete(now.date_ms);
             let later = Arc::clone(&this);
-            turn.write(&this.id, next, now, move |_, written| {
-                if written.is_err() {
+            let settle = move |_: &mut Turn<'_>, fate| {
+                if fate == Fate::Undone {
                     later.again(Ending::complete);
                 }
-            });
+            };
+            turn.write(&this.id, next, now, settle, |_, _| {});
         });
     }
 
-    /// Answers the client once. The decision holds, also if a partition has no marker yet.
+    /// Tells the client that its transaction has ended. The decision holds, also if a partition has no marker yet.
     fn answer(&self) {
+        let mut next = self.decided.clone();
+        next.complete(0);
+        self.reply(Ok(next.producer()));
+    }
+
+    /// Answers the client once.
+    fn reply(&self, result: Result<Producer, Code>) {
         let reply = self.reply.lock().take();
         if let Some(reply) = reply {
-            let mut next = self.decided.clone();
-            next.complete(0);
-            reply(Ok(next.producer()));
+            reply(result);
         }
     }
 }

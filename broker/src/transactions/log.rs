@@ -1,7 +1,7 @@
 //! One partition of `__transaction_state`, and what is known of the transactional ids that it has.
 //!
-//! The state in memory is ahead of the disk while writes are under way. Each write has the whole state of an id. If one fails, the id gets
-//! the state of the last write that succeeded.
+//! The state in memory is ahead of the disk while writes are under way. Each write has the whole state of an id, and keeps the state before
+//! it until it is committed or undone.
 
 #![forbid(unsafe_code)]
 
@@ -9,7 +9,7 @@ use super::transaction::{self, Transaction};
 use super::{ending, new_producer_id, record};
 use crate::clock::{LastUse, Now};
 use crate::context::Context;
-use crate::coordinator::{self, NotStored, Part, State, records};
+use crate::coordinator::{self, Fate, Part, State, records};
 use crate::error::code_of;
 use crate::groups::Groups;
 use loglane::Partition;
@@ -21,6 +21,9 @@ use std::sync::Arc;
 /// each needs some 300 bytes.
 const IDS_MAX: usize = 10_000_000;
 
+/// If the end of an open transaction is undone, the coordinator looks after this time whether the transaction is late.
+const AGAIN_MS: i64 = 1_000;
+
 /// One partition of `__transaction_state`, with its transactional ids.
 pub(super) type Log = Part<Known>;
 
@@ -28,8 +31,6 @@ pub(super) type Turn<'a> = coordinator::Turn<'a, Known>;
 
 #[derive(Default)]
 pub(super) struct Known {
-    /// The topic is deleted.
-    is_gone: bool,
     ids: HashMap<Arc<str>, Entry>,
     /// Open transactions by when their time is over, on the steady clock.
     open: BTreeSet<(i64, Arc<str>)>,
@@ -40,16 +41,8 @@ struct Entry {
     used: LastUse,
     /// When the time of its open transaction is over, on the steady clock. It means nothing without one.
     ends_ms: i64,
-    /// `None` if the disk has all of it.
-    writes: Option<Box<Writes>>,
-}
-
-/// Writes of a transactional id that are under way.
-struct Writes {
-    count: usize,
-    /// What the disk has. `None` if it has nothing.
-    stored: Option<Arc<Transaction>>,
-    has_failed: bool,
+    /// How many of its writes are not committed yet.
+    writes: usize,
 }
 
 impl State for Known {
@@ -74,8 +67,7 @@ impl State for Known {
     /// Ends all transactions that are open or half finished. Nobody could end them later, and consumers of committed records would wait for
     /// ever. In a cluster the next coordinator goes on with them.
     fn end(turn: &mut Turn<'_>) {
-        let gone = Known { is_gone: true, ..Known::default() };
-        let known = std::mem::replace(turn.state, gone);
+        let known = std::mem::take(turn.state);
         if turn.context.member.is_some() {
             return;
         }
@@ -115,21 +107,25 @@ impl Turn<'_> {
         Err(Code::PolicyViolation)
     }
 
-    /// Takes over the new state of a transaction, and appends it. `done` runs when the append is on disk or has failed.
+    /// Takes over the new state of a transaction, and appends it. `settle` and `answer` are those of [`Turn::store`].
     pub(super) fn write(
         &mut self,
         id: &str,
         transaction: Transaction,
         now: Now,
-        done: impl FnOnce(&mut Turn<'_>, Result<(), Code>) + Send + 'static,
+        settle: impl FnOnce(&mut Turn<'_>, Fate) + Send + 'static,
+        answer: impl FnOnce(&mut Turn<'_>, Result<(), Code>) + Send + 'static,
     ) {
         let change = (record::key(id), Some(record::value(&transaction)));
-        let transaction = Arc::new(transaction);
-        let id = self.state.begin_write(id, &transaction, now);
-        self.store(&[change], move |turn, stored| {
-            turn.state.end_write(&id, stored.is_ok().then_some(transaction));
-            done(turn, stored.map(drop).map_err(NotStored::code));
-        });
+        let (id, before) = self.state.begin_write(id, Arc::new(transaction), now);
+        let settle = move |turn: &mut Turn<'_>, fate| {
+            if fate == Fate::Undone && before.as_ref().and_then(Entry::ends).is_some() {
+                turn.set_alarm(turn.now().steady_ms + AGAIN_MS);
+            }
+            turn.state.end_write(&id, before, fate);
+            settle(turn, fate);
+        };
+        self.store(&[change], settle, answer);
     }
 
     /// Forgets transactional ids that nobody uses any more.
@@ -137,14 +133,13 @@ impl Turn<'_> {
         let changes: Vec<_> = ids.iter().map(|id| (record::key(id), None)).collect();
         let forgotten = ids.iter().filter_map(|id| self.state.ids.remove_entry(id));
         let forgotten: Vec<_> = forgotten.collect();
-        self.store(&changes, move |turn, stored| {
-            // If this fails, a later look finds the ids again.
-            if stored.is_err() && !turn.state.is_gone {
-                for (id, entry) in forgotten {
-                    turn.state.ids.entry(id).or_insert(entry);
-                }
+        let settle = move |turn: &mut Turn<'_>, fate| {
+            // A later look finds the ids again.
+            if fate == Fate::Undone {
+                turn.state.ids.extend(forgotten);
             }
-        });
+        };
+        self.store(&changes, settle, |_, _| {});
     }
 }
 
@@ -181,16 +176,10 @@ impl Known {
             let left_ms = transaction.start_ms.saturating_add(timeout_ms) - now.date_ms;
             let ends_ms = now.steady_ms + left_ms.clamp(0, timeout_ms);
             let used = LastUse::stored(transaction.updated_ms);
-            let entry = Entry { transaction: Arc::new(transaction), used, ends_ms, writes: None };
-            known.ids.insert(Arc::clone(&id), entry);
-            known.index(&id);
+            let entry = Entry { transaction: Arc::new(transaction), used, ends_ms, writes: 0 };
+            known.put(id, entry);
         }
         known
-    }
-
-    /// Whether the topic was deleted. A new topic then has coordinators of its own.
-    pub(super) fn is_gone(&self) -> bool {
-        self.is_gone
     }
 
     pub(super) fn get(&self, id: &str) -> Option<&Transaction> {
@@ -200,7 +189,7 @@ impl Known {
     /// Whether the disk knows that all of these are part of the open transaction.
     pub(super) fn has_on_disk(&self, id: &str, partitions: &super::Partitions) -> bool {
         let entry = self.ids.get(id);
-        entry.is_some_and(|entry| entry.writes.is_none() && entry.transaction.has_all(partitions))
+        entry.is_some_and(|entry| entry.is_quiet() && entry.transaction.has_all(partitions))
     }
 
     /// What `look` makes of each id.
@@ -230,76 +219,46 @@ impl Known {
         unused.map(|(id, _)| Arc::clone(id)).collect()
     }
 
-    /// Whether a write of this id has failed while others are under way: which state holds is known when they are done.
-    pub(super) fn is_in_doubt(&self, id: &str) -> bool {
-        let writes = self.ids.get(id).and_then(|entry| entry.writes.as_ref());
-        writes.is_some_and(|writes| writes.has_failed)
+    /// A write begins. Returns the id, and what it had before.
+    fn begin_write(
+        &mut self,
+        id: &str,
+        transaction: Arc<Transaction>,
+        now: Now,
+    ) -> (Arc<str>, Option<Entry>) {
+        let (id, before) =
+            self.take(id).map_or_else(|| (Arc::from(id), None), |(id, entry)| (id, Some(entry)));
+        // The time of an open transaction counts from its beginning, and not from its last partition.
+        let ends_ms = before.as_ref().and_then(Entry::ends);
+        let ends_ms = ends_ms.unwrap_or(now.steady_ms + transaction.limit_ms().unwrap_or(0));
+        let writes = 1 + before.as_ref().map_or(0, |before| before.writes);
+        self.put(Arc::clone(&id), Entry { transaction, used: now.into(), ends_ms, writes });
+        (id, before)
     }
 
-    /// A write begins.
-    fn begin_write(&mut self, id: &str, transaction: &Arc<Transaction>, now: Now) -> Arc<str> {
-        let (id, before) = match self.ids.remove_entry(id) {
-            Some((id, entry)) => (id, Some(entry)),
-            None => (Arc::from(id), None),
-        };
-        let mut ends_ms = now.steady_ms + transaction.limit_ms().unwrap_or(0);
-        let mut writes = None;
-        let mut stored = None;
-        if let Some(mut before) = before {
-            if let Some(known_ms) = before.ends() {
-                self.open.remove(&(known_ms, Arc::clone(&id)));
-            }
-            // The time of an open transaction counts from its beginning, and not from its last partition.
-            if before.ends().is_some() || transaction.limit_ms().is_none() {
-                ends_ms = before.ends_ms;
-            }
-            writes = before.writes.take();
-            stored = Some(before.transaction);
-        }
-        let mut writes =
-            writes.unwrap_or_else(|| Box::new(Writes { count: 0, stored, has_failed: false }));
-        writes.count += 1;
-        let (transaction, used) = (Arc::clone(transaction), now.into());
-        let entry = Entry { transaction, used, ends_ms, writes: Some(writes) };
-        self.ids.insert(Arc::clone(&id), entry);
-        self.index(&id);
-        id
-    }
-
-    /// The first write that is under way is on disk, or has failed (`None`).
-    fn end_write(&mut self, id: &Arc<str>, transaction: Option<Arc<Transaction>>) {
+    /// A write is committed, or the id gets back what it had before.
+    fn end_write(&mut self, id: &str, before: Option<Entry>, fate: Fate) {
         let Some(entry) = self.ids.get_mut(id) else { return };
-        let Some(mut writes) = entry.writes.take() else { return };
-        match transaction {
-            None => writes.has_failed = true,
-            stored => writes.stored = stored,
-        }
-        writes.count -= 1;
-        if writes.count > 0 {
-            entry.writes = Some(writes);
-        } else if writes.has_failed {
-            self.restore(id, writes.stored);
+        entry.writes -= 1;
+        if fate == Fate::Undone
+            && let Some((id, undone)) = self.take(id)
+            && let Some(before) = before
+        {
+            self.put(id, Entry { writes: undone.writes, ..before });
         }
     }
 
-    /// A transactional id is again what the disk has of it.
-    fn restore(&mut self, id: &Arc<str>, stored: Option<Arc<Transaction>>) {
-        let Some(entry) = self.ids.get_mut(id) else { return };
+    fn take(&mut self, id: &str) -> Option<(Arc<str>, Entry)> {
+        let (id, entry) = self.ids.remove_entry(id)?;
         if let Some(ends_ms) = entry.ends() {
-            self.open.remove(&(ends_ms, Arc::clone(id)));
+            self.open.remove(&(ends_ms, Arc::clone(&id)));
         }
-        match stored {
-            Some(stored) => entry.transaction = stored,
-            None => drop(self.ids.remove(id)),
-        }
-        self.index(id);
+        Some((id, entry))
     }
 
-    /// Notes when the open transaction of an id ends.
-    fn index(&mut self, id: &Arc<str>) {
-        if let Some(ends_ms) = self.ids.get(id).and_then(Entry::ends) {
-            self.open.insert((ends_ms, Arc::clone(id)));
-        }
+    fn put(&mut self, id: Arc<str>, entry: Entry) {
+        self.open.extend(entry.ends().map(|ends_ms| (ends_ms, Arc::clone(&id))));
+        self.ids.insert(id, entry);
     }
 }
 
@@ -310,7 +269,7 @@ impl Entry {
     }
 
     fn is_quiet(&self) -> bool {
-        self.writes.is_none()
+        self.writes == 0
     }
 }
 
@@ -339,14 +298,14 @@ mod tests {
     fn an_open_transaction_is_late_when_its_own_time_is_over_whatever_the_date_is() {
         let mut known = Known::default();
         let open = transaction(Some(at(10)));
-        let id = known.begin_write("a", &open, at(10));
-        known.end_write(&id, Some(Arc::clone(&open)));
+        let (id, before) = known.begin_write("a", Arc::clone(&open), at(10));
+        known.end_write(&id, before, Fate::Committed(0));
         assert_eq!((known.late(1_009).count(), known.next_due_ms(0)), (0, 1_010));
         // Another partition is added much later, when the clock was set back by an hour.
         let mut later = Transaction::clone(&open);
         later.add(&Partitions::new(), 2, DATE_MS - 3_600_000);
         let now = Now { steady_ms: 900, date_ms: DATE_MS - 3_600_000 };
-        known.begin_write("a", &Arc::new(later), now);
+        known.begin_write("a", Arc::new(later), now);
         assert_eq!((known.late(1_009).count(), known.late(1_010).count()), (0, 1));
         assert_eq!(known.next_due_ms(1_010), i64::MAX);
     }
@@ -362,28 +321,20 @@ mod tests {
     }
 
     #[test]
-    fn after_writes_that_failed_an_id_is_what_the_disk_has() {
+    fn after_writes_that_are_undone_an_id_is_what_the_log_has() {
         let mut known = Known::default();
-        let id = known.begin_write("a", &transaction(None), at(0));
-        known.end_write(&id, None);
+        let (id, before) = known.begin_write("a", transaction(None), at(0));
+        known.end_write(&id, before, Fate::Undone);
         assert!(known.get("a").is_none());
 
         let (empty, open) = (transaction(None), transaction(Some(at(5))));
-        let id = known.begin_write("a", &open, at(0));
-        known.begin_write("a", &empty, at(1));
-        known.begin_write("a", &open, at(5));
-        known.end_write(&id, None);
-        assert!(known.is_in_doubt("a") && known.get("a") == Some(&*open));
-        known.end_write(&id, Some(Arc::clone(&empty)));
-        known.end_write(&id, None);
-        assert!(!known.is_in_doubt("a") && known.get("a") == Some(&*empty));
-        assert_eq!(known.late(i64::MAX).count(), 0);
-
-        known.begin_write("a", &open, at(5));
-        known.end_write(&id, Some(Arc::clone(&open)));
-        known.begin_write("a", &empty, at(6));
-        assert_eq!(known.late(i64::MAX).count(), 0);
-        known.end_write(&id, None);
-        assert_eq!(known.late(1_005).count(), 1, "it is open again");
+        let [first, second, third] = [(&open, 5), (&empty, 6), (&open, 700)]
+            .map(|(next, now_ms)| known.begin_write("a", Arc::clone(next), at(now_ms)).1);
+        known.end_write(&id, first, Fate::Committed(0));
+        known.end_write(&id, third, Fate::Undone);
+        assert_eq!((known.get("a"), known.late(i64::MAX).count()), (Some(&*empty), 0));
+        known.end_write(&id, second, Fate::Undone);
+        assert!(known.has_on_disk("a", &Partitions::new()));
+        assert_eq!(known.late(1_005).count(), 1, "it is open again, with its time");
     }
 }

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! Tasks run in the turn of their partition ([`crate::coordinator`]). The state in memory is ahead of the disk while writes are under way. The
-//! log has the writes in the order of the changes, and a client gets its answer when its write is on disk. If a write fails, the state goes
-//! back to what the disk has.
+//! log has the writes in the order of the changes, and a client gets its answer when its write is on disk. If the log refuses a write, the
+//! write is undone.
 //!
 //! | file | what |
 //! |---|---|
@@ -115,14 +115,8 @@ impl Transactions {
         may_make: bool,
         then: impl FnOnce(Result<&mut Turn<'_>, Code>) + Send + 'static,
     ) {
-        let then = move |turn: Result<&mut Turn<'_>, Code>| {
-            then(turn.and_then(|turn| match turn.state.is_gone() {
-                true => Err(Code::CoordinatorLoadInProgress),
-                false => Ok(turn),
-            }));
-        };
         if let Some(log) = part_of(&self.logs(), id) {
-            return log.serve(then);
+            return log.run(then);
         }
         if self.context.member.is_some() {
             // The metadata with the topic has not reached this broker yet.
@@ -136,7 +130,7 @@ impl Transactions {
             // If the topic cannot be made, the broker's log has the reason, and clients ask again.
             let made = all.make_topic().ok();
             match made.and_then(|_| part_of(&all.logs(), &id).cloned()) {
-                Some(log) => log.serve(then),
+                Some(log) => log.run(then),
                 None => then(Err(Code::CoordinatorNotAvailable)),
             }
         });
@@ -168,9 +162,15 @@ impl Transactions {
                 Err(code) => reply(Err(code)),
                 Ok((turn, now, next, Initialised::Ready)) => {
                     let producer = next.producer();
-                    turn.write(&own, next, now, move |_, written| {
-                        reply(written.map(|()| producer));
-                    });
+                    turn.write(
+                        &own,
+                        next,
+                        now,
+                        |_, _| {},
+                        move |_, written| {
+                            reply(written.map(|()| producer));
+                        },
+                    );
                 }
                 Ok((turn, _, next, Initialised::Aborting)) => {
                     let id = own.clone();
@@ -214,10 +214,16 @@ impl Transactions {
             let (mut next, now) = (transaction.clone(), turn.now());
             next.add(&partitions, version, now.date_ms);
             let id = own.clone();
-            turn.write(&own, next, now, move |turn, written| {
-                // The transaction may have ended meanwhile.
-                then(written.and_then(|()| checked(turn.state, &id, producer)));
-            });
+            turn.write(
+                &own,
+                next,
+                now,
+                |_, _| {},
+                move |turn, written| {
+                    // The transaction may have ended meanwhile.
+                    then(written.and_then(|()| checked(turn.state, &id, producer)));
+                },
+            );
             turn.expect_late(now.steady_ms);
         });
     }
@@ -287,7 +293,12 @@ impl Transactions {
             });
             for (place, log) in logs.iter().enumerate() {
                 let (gather, look) = (Arc::clone(&gather), Arc::clone(&look));
-                log.run(move |turn| gather.set(place, turn.map(|turn| turn.state.find(&*look))));
+                let this = Arc::clone(log);
+                log.run(move |turn| match this.is_here() {
+                    true => gather.set(place, turn.map(|turn| turn.state.find(&*look))),
+                    // The next coordinator has its ids.
+                    false => gather.set(place, Ok(Vec::new())),
+                });
             }
         });
     }

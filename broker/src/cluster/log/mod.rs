@@ -260,7 +260,8 @@ fn said(node: &Node, controllers: &Controllers, response: FetchResponse) -> Resu
         return Ok(Said::Log(Box::new(partition)));
     }
     let (id, epoch) = (partition.current_leader.leader_id.0, partition.current_leader.leader_epoch);
-    let endpoint = response.node_endpoints.iter().find(|endpoint| id >= 0 && endpoint.node_id == id);
+    let endpoint =
+        response.node_endpoints.iter().find(|endpoint| id >= 0 && endpoint.node_id == id);
     let address = endpoint
         .and_then(|endpoint| Some((endpoint.host.to_string(), u16::try_from(endpoint.port).ok()?)));
     match address {

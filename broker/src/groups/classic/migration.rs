@@ -23,11 +23,13 @@ impl Classic {
         Moving { generation: self.generation, members: members.collect() }
     }
 
-    /// Who waits for an answer has to join again.
-    pub(in crate::groups) fn interrupted(mut self) -> Outcome {
+    /// Fails the requests that wait. Their members have a session to join again.
+    pub(in crate::groups) fn interrupt(&mut self, code: Code, now: Now) -> Outcome {
         let mut outcome = Outcome::default();
-        for (id, member) in &mut self.members {
-            fail_waiting(member, id.clone(), Code::RebalanceInProgress, &mut outcome);
+        let members = self.members.iter_mut();
+        for (id, member) in members.filter(|(_, one)| one.joining.or(one.syncing).is_some()) {
+            fail_waiting(member, id.clone(), code, &mut outcome);
+            member.renew(now);
         }
         outcome
     }

@@ -41,7 +41,7 @@ pub(super) use member::State;
 use member::{Current, Member};
 use parts::Parts;
 use records::{GroupValue, TargetEpoch};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Records to write.
 pub(super) type Changes = super::recorded::Changes<About>;
@@ -110,8 +110,6 @@ pub(super) struct ConsumerGroup {
     matched_version: Option<u64>,
     /// The log has a record of Kafka 4.0, which knew topics otherwise.
     has_old_topics: bool,
-    /// Records that could not be written.
-    unstored: BTreeSet<About>,
 }
 
 impl ConsumerGroup {
@@ -249,6 +247,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use loglane_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as Owned;
+    use std::collections::BTreeSet;
 
     /// A group with its log, its topics and its clients, all of which do as they are told.
     #[derive(Default)]
@@ -471,17 +470,5 @@ mod tests {
         assert_eq!((epoch, &world.clients["c"].1), (Ok(3), &parts));
         let old = joins("a", "x", &["t"]).with_member_epoch(3);
         assert_eq!(world.ask(&old), Err(Code::FencedInstanceId));
-    }
-
-    #[test]
-    fn what_could_not_be_written_is_written_with_the_next_change() {
-        let mut world = World::new(&[("t", 4)]);
-        world.join("a", &["t"]).unwrap();
-        world.join("b", &["t"]).unwrap();
-        let lost = world.run(|group, around| group.leave(&text("a"), None, -1, around)).unwrap();
-        world.group.not_stored(lost);
-        let changes = world.group.with_unstored(Changes::new());
-        world.write(changes);
-        assert!(!world.log.contains_key(&About::Profile(text("a"))));
     }
 }

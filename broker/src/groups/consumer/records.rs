@@ -14,7 +14,6 @@
 #![forbid(unsafe_code)]
 
 use super::super::recorded::{Subject, write};
-use super::ConsumerGroup;
 use super::member::{ClassicMember, Current, Profile, State};
 use super::parts::{Held, Parts};
 use crate::coordinator::read_value;
@@ -67,8 +66,6 @@ pub(crate) struct Matches {
 }
 
 impl Subject for About {
-    type Of = ConsumerGroup;
-
     fn new(kind: i16, part: Option<StrBytes>) -> Option<About> {
         Some(match kind {
             3 => About::Group,

@@ -3,11 +3,9 @@
 #![forbid(unsafe_code)]
 
 use super::super::recorded::Recorded;
-use super::super::table::Group;
 use super::member::{Current, Profile, State};
 use super::records::{self, GroupValue, TargetEpoch};
 use super::{About, Around, Changes, ConsumerGroup, Matches};
-use std::collections::BTreeSet;
 
 impl ConsumerGroup {
     /// Takes in a record from the log. `None` if it cannot be read.
@@ -78,10 +76,6 @@ impl ConsumerGroup {
 impl Recorded for ConsumerGroup {
     type About = About;
 
-    fn of(group: &mut Group) -> Option<&mut ConsumerGroup> {
-        group.consumer()
-    }
-
     fn all(&self) -> Changes {
         let mut all = vec![
             (About::Group, Some(self.value.write())),
@@ -101,7 +95,13 @@ impl Recorded for ConsumerGroup {
         all
     }
 
-    fn unstored(&mut self) -> &mut BTreeSet<About> {
-        &mut self.unstored
+    fn go_on_from(&mut self, before: ConsumerGroup) {
+        for (id, before) in &before.members {
+            let Some(member) = self.members.get_mut(id) else { continue };
+            member.session_due_ms = before.session_due_ms;
+            if member.current == before.current {
+                member.act_due_ms = before.act_due_ms;
+            }
+        }
     }
 }

@@ -62,7 +62,6 @@ pub(super) struct ShareGroup {
     seen_version: Option<u64>,
     /// The records that have to be written.
     changed: BTreeSet<About>,
-    unstored: BTreeSet<About>,
 }
 
 #[derive(Default, Debug)]

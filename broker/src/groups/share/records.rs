@@ -5,7 +5,6 @@
 use super::{Parts, ShareGroup, listed};
 use crate::coordinator::read_value;
 use crate::groups::recorded::{Changes, Recorded, Subject, write};
-use crate::groups::table::Group;
 use bytes::Bytes;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
@@ -40,8 +39,6 @@ impl About {
 }
 
 impl Subject for About {
-    type Of = ShareGroup;
-
     fn new(kind: i16, part: Option<StrBytes>) -> Option<About> {
         match kind {
             10 => part.map(About::Member),
@@ -69,17 +66,15 @@ impl Subject for About {
 impl Recorded for ShareGroup {
     type About = About;
 
-    fn of(group: &mut Group) -> Option<&mut ShareGroup> {
-        group.share()
-    }
-
     fn all(&self) -> Changes<About> {
         let all = [About::Group, About::Partitions, About::TargetEpoch].into_iter();
         self.records(all.chain(self.members.keys().flat_map(About::of_member)).collect())
     }
 
-    fn unstored(&mut self) -> &mut BTreeSet<About> {
-        &mut self.unstored
+    fn go_on_from(&mut self, before: ShareGroup) {
+        for (id, before) in before.members {
+            self.members.entry(id).and_modify(|member| member.expires_ms = before.expires_ms);
+        }
     }
 }
 

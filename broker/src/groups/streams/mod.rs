@@ -40,7 +40,7 @@ use loglane_protocol::messages::{
 use loglane_protocol::{Message, StrBytes};
 use member::Member;
 use membership::unknown;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use tasks::{Roles, Task, Wanted};
 use topology::Plan;
 
@@ -76,8 +76,6 @@ pub(super) struct StreamsGroup {
     stopped_by: Option<StrBytes>,
     /// Changes when members with an address for queries get other tasks.
     endpoints_epoch: i32,
-    /// Records that could not be written.
-    unstored: BTreeSet<About>,
 }
 
 impl Default for StreamsGroup {
@@ -93,7 +91,6 @@ impl Default for StreamsGroup {
             delay_due_ms: None,
             stopped_by: None,
             endpoints_epoch: 0,
-            unstored: BTreeSet::new(),
         }
     }
 }

@@ -15,7 +15,6 @@
 use super::super::consumer::State;
 use super::super::recorded::Subject;
 pub(super) use super::super::recorded::write;
-use super::StreamsGroup;
 use super::member::Current;
 use super::tasks::{Held, Task, Wanted, by_part, tasks_of};
 pub(super) use crate::coordinator::read_value as read;
@@ -39,8 +38,6 @@ pub(in crate::groups) enum About {
 }
 
 impl Subject for About {
-    type Of = StreamsGroup;
-
     fn new(kind: i16, member: Option<StrBytes>) -> Option<About> {
         Some(match kind {
             17 => About::Group,

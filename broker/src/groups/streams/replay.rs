@@ -4,12 +4,10 @@
 
 use super::super::consumer::State;
 use super::super::recorded::Recorded;
-use super::super::table::Group;
 use super::member::{Current, Member};
 use super::records::{self, from_target, read, write};
 use super::{About, Around, Changes, StreamsGroup};
 use crate::clock::LastUse;
-use std::collections::BTreeSet;
 
 impl StreamsGroup {
     /// Takes in a record. `None` if it cannot be read.
@@ -75,10 +73,6 @@ impl StreamsGroup {
 impl Recorded for StreamsGroup {
     type About = About;
 
-    fn of(group: &mut Group) -> Option<&mut StreamsGroup> {
-        group.streams()
-    }
-
     fn all(&self) -> Changes {
         let mut all = vec![
             (About::Group, Some(write(&self.value))),
@@ -94,7 +88,19 @@ impl Recorded for StreamsGroup {
         all
     }
 
-    fn unstored(&mut self) -> &mut BTreeSet<About> {
-        &mut self.unstored
+    fn go_on_from(&mut self, before: StreamsGroup) {
+        for (id, before) in &before.members {
+            let Some(member) = self.members.get_mut(id) else { continue };
+            member.session_due_ms = before.session_due_ms;
+            if member.current == before.current {
+                member.act_due_ms = before.act_due_ms;
+            }
+        }
+        // Without its plan the group must not share out tasks when the delay is over.
+        if self.topology == before.topology {
+            (self.plan, self.delay_due_ms) = (before.plan, before.delay_due_ms);
+        }
+        self.stopped_by = before.stopped_by.filter(|_| !self.is_empty());
+        self.endpoints_epoch = before.endpoints_epoch;
     }
 }

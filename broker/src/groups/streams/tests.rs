@@ -12,6 +12,7 @@ use loglane_protocol::messages::streams_group_heartbeat_request::{
     CopartitionGroup, Endpoint, Subtopology, TaskIds, TopicInfo, Topology,
 };
 use loglane_protocol::messages::streams_group_heartbeat_response::Status as SaidStatus;
+use std::collections::BTreeSet;
 
 /// A group with its log, its topics and its clients, all of which do as they are told.
 struct World {
@@ -382,18 +383,6 @@ fn members_learn_where_state_can_be_asked_for_and_that_all_have_to_stop() {
     assert_eq!(world.ask(&stops).unwrap().status, [4]);
     world.beat("a").unwrap();
     assert_eq!(world.clients["a"].status, [4]);
-}
-
-#[test]
-fn what_could_not_be_written_is_written_with_the_next_change() {
-    let mut world = World::new(word_count(), &[("lines", 2)]);
-    world.join("a").unwrap();
-    world.join("b").unwrap();
-    let lost = world.leave("a", None, -1).unwrap();
-    world.group.not_stored(lost);
-    let changes = world.group.with_unstored(Changes::new());
-    world.write(changes);
-    assert!(!world.log.contains_key(&About::Profile(text("a"))));
 }
 
 /// Two streams are joined, of which one is written again before.

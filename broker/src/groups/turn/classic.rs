@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::Turn;
-use crate::coordinator::Change;
+use crate::coordinator::{Change, Fate};
 use crate::groups::Code;
 use crate::groups::answers::{self, refuse_join};
 use crate::groups::classic::{Classic, Joining, State};
@@ -42,8 +42,15 @@ impl Turn<'_> {
         if self.has_applications(&id) || self.is_share_group(&id) {
             return refuse_join(answer, request, Code::InconsistentGroupProtocol);
         }
+        if !self.has_room_for(request) {
+            return refuse_join(answer, request, Code::UnknownServerError);
+        }
         self.end_application(&id);
         self.become_classic(&id);
+        if self.group(&id).is_some_and(|group| !group.is_classic()) {
+            // The log has refused the change of the protocol.
+            return refuse_join(answer, request, Code::CoordinatorNotAvailable);
+        }
         let is_new = self.group(&id).is_none();
         if is_new && !request.member_id.is_empty() {
             return refuse_join(answer, request, Code::UnknownMemberId);
@@ -66,10 +73,26 @@ impl Turn<'_> {
         if is_new && !outcome.to_store {
             // Kafka stores the new group too, and its member does not wait for that.
             group.is_stored = true;
-            let empty = Classic::new(now).to_stored();
-            self.store(&[(group_key(id.clone()), Some(empty.write()))], |_, _| {});
+            let empty = (group_key(id.clone()), Some(Classic::new(now).to_stored().write()));
+            self.store_or_postpone(&[empty], |_, _| {}, |_, _| {});
         }
         self.deliver(&id, outcome);
+    }
+
+    /// Whether the record of a group could have this member. All members share that record, so one that is too large would fail each rebalance.
+    fn has_room_for(&self, request: &JoinGroupRequest) -> bool {
+        let bytes = request.protocols.iter().map(|protocol| protocol.metadata.len()).min();
+        let bytes_max = self.leader().log().config().batch_bytes_max as usize;
+        let has_room = bytes.is_none_or(|bytes| bytes < bytes_max);
+        if !has_room {
+            let group = request.group_id.as_str();
+            tracing::warn!(
+                group,
+                bytes,
+                "a member is refused, since its metadata is too large for max.message.bytes of __consumer_offsets"
+            );
+        }
+        has_room
     }
 
     pub(crate) fn sync(&mut self, request: &SyncGroupRequest, answer: Answer) {
@@ -110,8 +133,14 @@ impl Turn<'_> {
             return done(members.iter().map(|_| Err(Code::UnknownMemberId)).collect());
         };
         let (left, outcome) = group.leave(members, now, &limits);
+        let is_stored = outcome.to_store;
         self.deliver(&own(id), outcome);
-        self.after_all(move |_| done(left));
+        if !is_stored {
+            return done(left);
+        }
+        self.after_all_or_postponed(move |_, stored| {
+            done(left.into_iter().map(|left| left.and(stored)).collect());
+        });
     }
 
     /// Describes a group of the classic protocol. `None` if there is no such group.
@@ -197,17 +226,19 @@ impl Turn<'_> {
         if changes.is_empty() {
             return done(Ok(()));
         }
-        let id = id.clone();
-        self.store(&changes, move |turn, stored| {
-            if let Err(why) = stored {
-                return done(Err(why.code()));
+        let (id, buried) = (id.clone(), id.clone());
+        let settle = move |turn: &mut Turn<'_>, fate| {
+            if fate != Fate::Undone {
+                let table = &mut turn.state.table;
+                offsets.iter().for_each(|(topic, number)| table.remove(&buried, topic, *number));
+                if ends_group {
+                    table.forget(&buried);
+                }
             }
-            let table = &mut turn.state.table;
-            offsets.iter().for_each(|(topic, number)| table.remove(&id, topic, *number));
-            if ends_group {
-                table.forget(&id);
-            }
-            if later.is_empty() { done(Ok(())) } else { turn.bury(&id, later, with_group, done) }
+        };
+        self.store(&changes, settle, move |turn, stored| match stored {
+            Ok(()) if !later.is_empty() => turn.bury(&id, later, with_group, done),
+            stored => done(stored),
         });
     }
 }

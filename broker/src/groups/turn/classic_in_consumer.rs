@@ -54,7 +54,7 @@ impl Turn<'_> {
                 );
             }
         };
-        self.store_changes(id, Vec::new(), changes, move |stored| {
+        self.store_changes(id, changes, move |stored| {
             let response = match stored {
                 Ok(()) => response,
                 Err(code) => response.with_error_code(code.code()),
@@ -71,7 +71,7 @@ impl Turn<'_> {
         let response = synced
             .unwrap_or(Err(Code::UnknownMemberId))
             .unwrap_or_else(|code| SyncGroupResponse::default().with_error_code(code.code()));
-        self.store_changes::<About>(id, Vec::new(), Vec::new(), move |stored| {
+        self.store_changes::<About>(id, Vec::new(), move |stored| {
             let response = match stored {
                 Ok(()) => response,
                 Err(code) => SyncGroupResponse::default().with_error_code(code.code()),
@@ -99,7 +99,7 @@ impl Turn<'_> {
     ) {
         let left = self.with_consumers(id, |group, around| group.classic_leave(members, around));
         let (left, changes) = left.unwrap_or_default();
-        self.store_changes(id, Vec::new(), changes, move |stored| {
+        self.store_changes(id, changes, move |stored| {
             done(left.into_iter().map(|left| left.and(stored)).collect());
         });
         if self.has_consumers(id) {

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::Turn;
-use crate::coordinator::{Change, coordinator_code, write_in_transaction};
+use crate::coordinator::{Change, Fate, coordinator_code, write_in_transaction};
 use crate::groups::Coordinator;
 use crate::groups::classic::Committer;
 use crate::groups::offsets::{Found, Placed};
@@ -94,27 +94,29 @@ impl Turn<'_> {
         let changes = changes(&id, &offsets);
         let group = self.state.table.groups.entry(id.clone()).or_default();
         offsets.iter().for_each(|(topic, number, _)| group.offsets.begin(topic, *number));
-        self.store(&changes, move |turn, stored| {
-            let now = turn.now();
-            let table = &mut turn.state.table;
-            for (topic, number, offset) in offsets {
-                if let Ok(position) = stored {
-                    table.put(&id, &topic, number, Placed::new(position, offset, now), None);
-                }
-                if let Some(group) = table.groups.get_mut(&id) {
-                    group.offsets.end(&topic, number);
-                }
+        let settle = move |turn: &mut Turn<'_>, fate| turn.end_commit(&id, offsets, fate, None);
+        self.store(&changes, settle, |_, stored| done(stored));
+    }
+
+    /// The log has the offsets of a commit, or does not get them. Those of a producer wait for the end of its transaction.
+    fn end_commit(
+        &mut self,
+        id: &StrBytes,
+        offsets: Vec<NewOffset>,
+        fate: Fate,
+        producer: Option<i64>,
+    ) {
+        let now = self.now();
+        let table = &mut self.state.table;
+        for (topic, number, offset) in offsets {
+            if let Fate::Committed(position) = fate {
+                table.put(id, &topic, number, Placed::new(position, offset, now), producer);
             }
-            table.drop_unused(&id);
-            match stored {
-                Ok(_) => turn.catch_up(&id),
-                Err(NotStored::DiskIsFull) => {
-                    tracing::warn!(group = %id, "the disk is full: a group cannot commit offsets");
-                }
-                Err(NotStored::Failed(_)) => {}
+            if let Some(group) = table.groups.get_mut(id) {
+                group.offsets.end(&topic, number);
             }
-            done(stored.map(drop).map_err(NotStored::code));
-        });
+        }
+        table.drop_unused(id);
     }
 
     /// Prepares offsets that become valid when the producer's transaction is committed.
@@ -207,20 +209,12 @@ impl Prepared {
     ) {
         let Prepared { coordinator, id, offsets, leader } = self;
         coordinator.run(move |turn| {
-            if let Ok(turn) = turn {
-                let (position, now) = (turn.next_position(), turn.now());
-                let table = &mut turn.state.table;
-                for (topic, number, offset) in offsets {
-                    if let Ok((producer, _)) = stored {
-                        let placed = Placed::new(position, offset, now);
-                        table.put(&id, &topic, number, placed, Some(producer));
-                    }
-                    if let Some(group) = table.groups.get_mut(&id) {
-                        group.offsets.end(&topic, number);
-                    }
-                }
-                table.drop_unused(&id);
-            }
+            let turn = match turn {
+                Ok(turn) => turn,
+                Err(code) => return done(Err(code)),
+            };
+            let fate = stored.map_or(Fate::Undone, |(_, end)| Fate::Committed(end.0 - 1));
+            turn.end_commit(&id, offsets, fate, stored.ok().map(|(producer, _)| producer));
             match stored {
                 Ok((_, end)) => {
                     leader.commit(end, |committed| done(committed.map_err(coordinator_code)))

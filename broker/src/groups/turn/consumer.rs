@@ -4,10 +4,10 @@
 
 use super::Turn;
 use crate::context::Context;
-use crate::coordinator::Change;
 use crate::groups::Code;
 use crate::groups::consumer::{Around, Beat, Changes, ConsumerGroup, Matches, Refusal, matching};
 use crate::groups::own;
+use crate::groups::recorded::{Conversion, to_log};
 use crate::groups::table::Members;
 use crate::security::Access;
 use crate::topics::Topics;
@@ -69,24 +69,24 @@ impl Turn<'_> {
         done: impl FnOnce(Result<ConsumerGroupHeartbeatResponse, Refusal>) + Send + 'static,
     ) {
         let id = own(&request.group_id);
-        let (access, mut first) = (from.access.clone(), Vec::new());
+        let (access, mut conversion) = (from.access.clone(), None);
         let is_leaving = LEAVES.contains(&request.member_epoch);
         let beaten = match is_leaving {
             true => self.consumer_leaves(&id, request),
-            false => self.consumer_beats(&id, request, from, matches, &mut first),
+            false => self.consumer_beats(&id, request, from, matches, &mut conversion),
         };
         self.state.table.drop_unused(&id);
         let (response, changes) = match beaten {
             Ok(beaten) => beaten,
             Err(refusal) => {
                 // The group has changed its protocol, though this member could not join.
-                if !first.is_empty() {
-                    self.store_changes(&id, first, Changes::new(), drop);
+                if conversion.is_some() {
+                    self.store_conversion(&id, conversion, Vec::new(), drop);
                 }
                 return done(Err(refusal));
             }
         };
-        self.store_changes(&id, first, changes, move |stored| {
+        self.store_conversion(&id, conversion, to_log(&id, &changes), move |stored| {
             done(stored.map(|()| response).map_err(|code| {
                 let message = "the group could not be stored".to_owned();
                 Refusal { code, message }
@@ -104,7 +104,7 @@ impl Turn<'_> {
         request: &ConsumerGroupHeartbeatRequest,
         from: Sender,
         matches: Option<Matches>,
-        first: &mut Vec<Change>,
+        conversion: &mut Option<Conversion>,
     ) -> Result<(ConsumerGroupHeartbeatResponse, Changes), Refusal> {
         let beat = Beat {
             request,
@@ -115,7 +115,7 @@ impl Turn<'_> {
             matches,
         };
         if request.member_epoch == 0 {
-            self.become_consumer(id, first)?;
+            *conversion = self.become_consumer(id)?;
         }
         self.with_consumers(id, |group, around| group.heartbeat(&beat, around))
             .unwrap_or_else(|| Err(missing(id)))
@@ -164,11 +164,10 @@ impl Turn<'_> {
                 Some((pattern, matches))
             });
             let found = found.collect();
-            part.run(move |turn| {
-                let Ok(turn) = turn else { return };
+            part.resume(move |turn| {
                 let matched =
                     turn.with_consumers(&id, |group, around| group.matched(found, around));
-                turn.store_changes(&id, Vec::new(), matched.unwrap_or_default(), drop);
+                turn.store_changes(&id, matched.unwrap_or_default(), drop);
             });
         });
     }
@@ -179,7 +178,7 @@ impl Turn<'_> {
         let is_one = ticked.is_some();
         if let Some(changes) = ticked {
             let has_changed = !changes.is_empty();
-            self.store_changes(id, Vec::new(), changes, drop);
+            self.store_changes(id, changes, drop);
             if has_changed && self.has_consumers(id) {
                 self.become_classic(id);
             }

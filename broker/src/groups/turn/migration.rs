@@ -5,13 +5,12 @@
 
 use super::Turn;
 use super::consumer::with_around;
-use crate::coordinator::Change;
 use crate::groups::Code;
-use crate::groups::classic::{Classic, Outcome};
+use crate::groups::classic::Classic;
 use crate::groups::consumer::{Around, ConsumerGroup, Refusal};
-use crate::groups::recorded::{Recorded, to_log};
+use crate::groups::recorded::{Conversion, Recorded, to_log};
 use crate::groups::records::group_key;
-use crate::groups::table::{Group, Members};
+use crate::groups::table::Members;
 use bytes::Bytes;
 use loglane_protocol::StrBytes;
 
@@ -34,16 +33,15 @@ pub(in crate::groups) struct MovingMember {
 }
 
 impl Turn<'_> {
-    /// Moves a group to the consumer protocol. `first` gets the records that the log needs for that.
+    /// Moves a group to the consumer protocol, unless it has that. The caller stores the conversion.
     pub(in crate::groups) fn become_consumer(
         &mut self,
         id: &StrBytes,
-        first: &mut Vec<Change>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<Option<Conversion>, Refusal> {
         let may_upgrade = self.context.options.group_migration.upgrades();
         let group = self.state.table.groups.entry(id.clone()).or_default();
         if group.consumer().is_some() {
-            return Ok(());
+            return Ok(None);
         }
         let refused = |why: &str| Refusal { code: Code::GroupIdNotFound, message: why.to_owned() };
         let refusal = || {
@@ -69,44 +67,42 @@ impl Turn<'_> {
                 with_around(self.context, id, moved).ok_or_else(refusal)?
             }
         };
-        let Some(group) = self.group(id) else { return Ok(()) };
-        if std::mem::take(&mut group.is_stored) {
-            first.extend(group.tombstones(id));
-        }
+        let mut records = Vec::new();
         if !consumers.is_empty() {
             tracing::info!(group = %id, "a group goes on with the consumer protocol");
-            first.extend(to_log(id, &consumers.all()));
+            records = to_log(id, &consumers.all());
         }
-        let consumers = Members::Consumer(Box::new(consumers));
-        let before = std::mem::replace(&mut group.members, consumers);
-        self.interrupt(before);
-        Ok(())
+        let mut conversion = self.convert(id, Members::Consumer(Box::new(consumers)));
+        conversion.changes.extend(records);
+        Ok(Some(conversion))
     }
 
     /// Moves a group to the classic protocol, if no member speaks the consumer protocol.
     pub(in crate::groups) fn become_classic(&mut self, id: &StrBytes) {
         let may_downgrade = self.context.options.group_migration.downgrades();
-        let goes = |group: &&mut Group| match &group.members {
-            Members::Consumer(group) => group.is_classic() && (may_downgrade || group.is_empty()),
-            _ => false,
-        };
-        let group = self.group(id).filter(goes);
-        let members = group.map(|group| std::mem::take(&mut group.members));
-        let Some(Members::Consumer(consumers)) = members else { return };
-        let (now, limits) = (self.now(), self.limits());
-        let mut changes = to_log(id, &consumers.tombstones());
-        let moving = with_around(self.context, id, |around| consumers.moving(around));
-        let Some(group) = self.group(id) else { return };
-        let mut outcome = Outcome::default();
-        if !moving.members.is_empty() {
-            tracing::info!(group = %id, "a group goes on with the classic protocol");
-            let mut classic = Classic::from_moving(moving, now);
-            changes.push((group_key(id.clone()), Some(classic.to_stored().write())));
-            outcome = classic.begin_anew(now, &limits);
-            (group.members, group.is_stored) = (Members::Classic(classic), true);
+        let moving = self.with_consumers(id, |group, around| {
+            (group.is_classic() && (may_downgrade || group.is_empty()))
+                .then(|| group.moving(around))
+        });
+        let Some(moving) = moving.flatten() else { return };
+        if moving.members.is_empty() {
+            return self.end_protocol(id);
         }
-        self.store(&changes, |_, _| {});
-        self.deliver(id, outcome);
+        tracing::info!(group = %id, "a group goes on with the classic protocol");
+        let (now, limits) = (self.now(), self.limits());
+        let mut classic = Classic::from_moving(moving, now);
+        let record = (group_key(id.clone()), Some(classic.to_stored().write()));
+        // No member waits for an answer yet.
+        classic.begin_anew(now, &limits);
+        let conversion = self.convert(id, Members::Classic(classic));
+        self.group(id).into_iter().for_each(|group| group.is_stored = true);
+        self.store_conversion(id, Some(conversion), vec![record], drop);
+    }
+
+    /// Ends a group without members that has another protocol than the classic one. Its offsets stay.
+    pub(in crate::groups) fn end_protocol(&mut self, id: &StrBytes) {
+        let conversion = self.convert(id, Members::default());
+        self.store_conversion(id, Some(conversion), Vec::new(), drop);
         self.state.table.drop_unused(id);
     }
 }

@@ -20,6 +20,8 @@ mod consumer;
 mod migration;
 mod share;
 mod streams;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use commits::{NewOffset, Prepared, Stale};
 pub(crate) use consumer::Sender;
@@ -32,7 +34,7 @@ use super::records::group_key;
 use super::share::ShareGroup;
 use super::table::{Group, Members, Table};
 use crate::context::Context;
-use crate::coordinator::{self, Change, NotStored, State};
+use crate::coordinator::{self, Change, Fate, State};
 use crate::net::Answer;
 use loglane::Partition;
 use loglane_protocol::ResponseError as Code;
@@ -43,6 +45,8 @@ use std::collections::{BTreeSet, HashMap};
 #[derive(Default)]
 pub(crate) struct Shard {
     pub(super) table: Table,
+    /// How many changes of a group are not committed yet. Those of the classic protocol do not count.
+    pub(super) unsettled: HashMap<StrBytes, usize>,
     waiting: HashMap<Ticket, Answer>,
     next_ticket: Ticket,
     /// Groups by the time when one of their members is late, on the steady clock.
@@ -64,21 +68,16 @@ impl State for Shard {
     fn begin(turn: &mut Turn<'_>) {
         let groups: Vec<_> = turn.state.table.groups.keys().cloned().collect();
         for id in groups {
-            turn.expect_consumers(&id);
-            turn.expect_applications(&id);
-            turn.tend_share(&id, ShareGroup::expect_members);
+            turn.expect_members(&id);
             turn.watch(&id);
         }
     }
 
-    /// Answers all clients that wait, so that they join again.
+    /// Answers all clients that wait, so that they look for the next coordinator.
     fn end(turn: &mut Turn<'_>) {
-        let table = std::mem::take(&mut turn.state.table);
-        for group in table.groups.into_values() {
-            turn.interrupt(group.members);
+        for mut group in std::mem::take(&mut turn.state.table).groups.into_values() {
+            turn.interrupt(&mut group.members, Code::NotCoordinator);
         }
-        turn.state.due.clear();
-        turn.state.due_of.clear();
     }
 
     /// Looks at the groups of which a member may be late.
@@ -125,7 +124,14 @@ impl Turn<'_> {
         self.group(id)?.classic()
     }
 
-    /// The record of such a group as it is now. The caller appends it.
+    /// Starts the sessions of the members of a group that was just read from its records.
+    pub(super) fn expect_members(&mut self, id: &StrBytes) {
+        self.expect_consumers(id);
+        self.expect_applications(id);
+        self.tend_share(id, ShareGroup::expect_members);
+    }
+
+    /// The record of a group of the classic protocol as it is now. The caller appends it.
     fn classic_to_store(&mut self, id: &StrBytes) -> Option<Change> {
         let group = self.group(id)?;
         let stored = group.classic()?.to_stored();
@@ -133,10 +139,10 @@ impl Turn<'_> {
         Some((group_key(id.clone()), Some(stored.write())))
     }
 
-    /// Answers the clients that wait in a group that has ended or has another protocol now, so that they join again.
-    pub(super) fn interrupt(&mut self, members: Members) {
+    /// Fails the requests that wait in a group that has ended or has another protocol now.
+    pub(super) fn interrupt(&mut self, members: &mut Members, code: Code) {
         if let Members::Classic(group) = members {
-            self.send(group.interrupted());
+            self.send(group.interrupt(code, self.now()));
         }
     }
 
@@ -156,49 +162,19 @@ impl Turn<'_> {
         }
         let Some(change) = self.classic_to_store(id) else { return self.send(outcome) };
         let id = id.clone();
-        self.store(&[change], move |turn, stored| match stored {
-            Ok(_) => turn.send(outcome),
-            Err(NotStored::DiskIsFull) => {
-                turn.is_behind(&id);
+        let settle = move |turn: &mut Turn<'_>, fate| {
+            let (now, limits) = (turn.now(), turn.limits());
+            if let Some(group) = turn.classic(&id).filter(|_| fate == Fate::Undone) {
+                let outcome = group.not_stored(now, &limits);
+                // The group is stored after the next rebalance. If it were stored at once, that could fail again and again.
                 turn.send(outcome);
+                turn.watch(&id);
             }
-            Err(why) => {
-                turn.send(answers::failed(outcome, why.code()));
-                let (now, limits) = (turn.now(), turn.limits());
-                if let Some(group) = turn.classic(&id) {
-                    let outcome = group.not_stored(now, &limits);
-                    // The group is stored after the next rebalance. If it were stored at once, that could fail again and again.
-                    turn.send(outcome);
-                    turn.watch(&id);
-                }
-            }
+        };
+        self.store_or_postpone(&[change], settle, move |turn, stored| match stored {
+            Ok(()) => turn.send(outcome),
+            Err(code) => turn.send(answers::failed(outcome, code)),
         });
-    }
-
-    /// Notes that the log lacks the last change of a group, since the disk is full. The members can still read. After a restart they would
-    /// have to join again.
-    pub(super) fn is_behind(&mut self, id: &StrBytes) {
-        tracing::warn!(group = %id, "the disk is full: a group goes on in memory alone");
-        if let Some(group) = self.group(id) {
-            group.is_behind = true;
-        }
-    }
-
-    /// Stores the changes of a group that the log lacks, since the disk has room again.
-    pub(super) fn catch_up(&mut self, id: &StrBytes) {
-        self.store_unstored::<super::consumer::About>(id);
-        self.store_unstored::<super::streams::About>(id);
-        let group = self.group(id).filter(|group| group.is_classic());
-        if group.is_some_and(|group| std::mem::take(&mut group.is_behind))
-            && let Some(change) = self.classic_to_store(id)
-        {
-            let id = id.clone();
-            self.store(&[change], move |turn, stored| {
-                if stored.is_err() {
-                    turn.is_behind(&id);
-                }
-            });
-        }
     }
 
     pub(super) fn send(&mut self, outcome: Outcome) {

@@ -39,7 +39,7 @@ impl Later {
         task: impl FnOnce(&mut ShareGroup) -> T + Send + 'static,
         done: impl FnOnce(Result<T, Refusal>) + Send + 'static,
     ) {
-        self.coordinator.serve(move |turn| match turn {
+        self.coordinator.run(move |turn| match turn {
             Ok(turn) => turn.change_share(&self.id, |group, _| Ok(task(group)), done),
             Err(code) => done(Err(code.into())),
         });
@@ -131,7 +131,7 @@ impl Turn<'_> {
         let around =
             Around { now_ms: self.now().steady_ms, rules, members_max, topics: &context.topics };
         match self.share(id).and_then(|group| Ok((task(group, &around)?, group.take_changes()))) {
-            Ok((result, changes)) => self.store_changes(id, Vec::new(), changes, |stored| {
+            Ok((result, changes)) => self.store_changes(id, changes, |stored| {
                 done(stored.map(|()| result).map_err(Refusal::from))
             }),
             Err(refusal) => done(Err(refusal)),
@@ -280,7 +280,7 @@ impl Turn<'_> {
                 let deleted: Result<(), Code> = deleted
                     .map_err(|refusal| refusal.code)
                     .and_then(|all| all.into_values().collect());
-                later.coordinator.serve(move |turn| match deleted.and(turn) {
+                later.coordinator.run(move |turn| match deleted.and(turn) {
                     Ok(turn) => turn.delete(&later.id, done),
                     Err(code) => done(Err(code)),
                 });

@@ -5,10 +5,10 @@
 use super::Turn;
 use super::consumer::topic_in;
 use crate::context::Context;
-use crate::coordinator::Change;
 use crate::groups::Code;
 use crate::groups::consumer::Refusal;
 use crate::groups::own;
+use crate::groups::recorded::{Conversion, to_log};
 use crate::groups::streams::{Around, Beat, Beaten, StreamsGroup};
 use crate::groups::table::{Group, Members};
 use loglane_protocol::StrBytes;
@@ -53,10 +53,10 @@ impl Turn<'_> {
             // Kafka's tools show this, and Java writes addresses so.
             client_host: StrBytes::from_string(format!("/{client_host}")),
         };
-        let mut first = Vec::new();
+        let mut conversion = None;
         let beaten = match request.member_epoch {
             epoch if LEAVES.contains(&epoch) => self.application_leaves(&id, request),
-            0 => self.application_joins(&id, &beat, &mut first),
+            0 => self.application_joins(&id, &beat, &mut conversion),
             _ => self
                 .with_application(&id, |group, around| group.heartbeat(&beat, around))
                 .unwrap_or_else(|| Err(missing(&id))),
@@ -65,7 +65,7 @@ impl Turn<'_> {
             Ok(beaten) => beaten,
             Err(refusal) => return done(Err(refusal)),
         };
-        self.store_changes(&id, first, changes, move |stored| {
+        self.store_conversion(&id, conversion, to_log(&id, &changes), move |stored| {
             done(stored.map(|()| (response, missing)).map_err(|code| {
                 let message = "the group could not be stored".to_owned();
                 Refusal { code, message }
@@ -73,13 +73,13 @@ impl Turn<'_> {
         });
     }
 
-    /// Adds a member. The first one makes the group, unless there is a group of another protocol with members. `first` gets the records that
-    /// the log needs for the new group.
+    /// Adds a member. The first one makes the group, unless there is a group of another protocol with members. The caller stores the
+    /// `conversion` then.
     fn application_joins(
         &mut self,
         id: &StrBytes,
         beat: &Beat<'_>,
-        first: &mut Vec<Change>,
+        conversion: &mut Option<Conversion>,
     ) -> Result<Beaten, Refusal> {
         let joined = self.with_application(id, |group, around| group.heartbeat(beat, around));
         if let Some(joined) = joined {
@@ -91,12 +91,7 @@ impl Turn<'_> {
         }
         let mut streams = Box::<StreamsGroup>::default();
         let beaten = with_around(self.context, id, |around| streams.heartbeat(beat, around))?;
-        let group = self.state.table.groups.entry(id.clone()).or_default();
-        if std::mem::take(&mut group.is_stored) {
-            first.extend(group.tombstones(id));
-        }
-        let before = std::mem::replace(&mut group.members, Members::Streams(streams));
-        self.interrupt(before);
+        *conversion = Some(self.convert(id, Members::Streams(streams)));
         Ok(beaten)
     }
 
@@ -132,13 +127,8 @@ impl Turn<'_> {
 
     /// Ends a group of Kafka Streams without members, since a member of another protocol joins. The offsets stay.
     pub(in crate::groups) fn end_application(&mut self, id: &StrBytes) {
-        let is_over = |group: &&mut Group| matches!(&group.members, Members::Streams(application) if application.is_empty());
-        if let Some(group) = self.group(id).filter(is_over) {
-            let tombstones = group.tombstones(id);
-            group.members = Members::default();
-            self.store(&tombstones, |_, _| {});
-            self.watch(id);
-            self.state.table.drop_unused(id);
+        if self.group(id).and_then(Group::streams).is_some_and(|group| group.is_empty()) {
+            self.end_protocol(id);
         }
     }
 
@@ -147,7 +137,7 @@ impl Turn<'_> {
         let ticked = self.with_application(id, StreamsGroup::tick);
         let is_one = ticked.is_some();
         if let Some(changes) = ticked {
-            self.store_changes(id, Vec::new(), changes, drop);
+            self.store_changes(id, changes, drop);
         }
         is_one
     }
