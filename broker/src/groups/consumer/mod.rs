@@ -141,7 +141,10 @@ impl ConsumerGroup {
             && owned.is_some()
             && (request.subscribed_topic_names.is_some()
                 || request.subscribed_topic_regex.is_some());
-        let is_new = before.is_none_or(|before| !has_same_parts(&before, current));
+        // A member with its previous epoch has missed an answer.
+        let is_new = before.is_none_or(|before| {
+            before.epoch != request.member_epoch || !has_same_parts(&before, current)
+        });
         let tells_parts = request.member_epoch == 0 || says_all || is_new;
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(id))
@@ -437,6 +440,17 @@ mod tests {
         assert_eq!(world.group.check_epoch(&text("a"), 3).map_err(|refusal| refusal.code), Ok(()));
         let stale = world.group.check_epoch(&text("a"), 2).map_err(|refusal| refusal.code);
         assert_eq!(stale, Err(Code::StaleMemberEpoch));
+    }
+
+    #[test]
+    fn a_member_that_has_missed_its_partitions_is_told_of_them_again() {
+        let mut world = World::new(&[]);
+        world.join("a", &["t"]).unwrap();
+        world.topic("t", 4);
+        let before = world.clients["a"].clone();
+        world.beat("a").unwrap();
+        world.clients.insert("a", before);
+        assert_eq!(world.settle(), [4]);
     }
 
     #[test]

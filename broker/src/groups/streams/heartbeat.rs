@@ -55,8 +55,7 @@ impl StreamsGroup {
         around: &Around<'_>,
     ) -> Result<Beaten, Refusal> {
         let request = beat.request;
-        let (id, joins) = (&request.member_id, request.member_epoch == JOIN);
-        let owned = owned(request);
+        let (id, owned) = (&request.member_id, owned(request));
         let replaced = self.admit(request, owned.as_ref(), around)?;
         let new_topology = self.new_topology(request.topology.as_ref())?;
         let new_plan = self.new_plan(new_topology.as_ref(), around)?;
@@ -93,7 +92,7 @@ impl StreamsGroup {
         if request.shutdown_application {
             self.stop(&id);
         }
-        let response = self.answer(&id, joins, before.as_ref(), request, around, said);
+        let response = self.answer(&id, before.as_ref(), owned.as_ref(), request, around, said);
         let plan = self.plan.as_ref().map(|(_, plan)| plan);
         let missing = plan.map(|plan| plan.missing.clone()).unwrap_or_default();
         Ok(Beaten { response: response?, changes, missing })
@@ -221,8 +220,8 @@ impl StreamsGroup {
     fn answer(
         &mut self,
         id: &StrBytes,
-        joins: bool,
         before: Option<&Current>,
+        owned: Option<&Wanted>,
         request: &StreamsGroupHeartbeatRequest,
         around: &Around<'_>,
         mut said: Vec<SaidStatus>,
@@ -236,7 +235,12 @@ impl StreamsGroup {
             .with_heartbeat_interval_ms(around.rules.heartbeat_interval_ms)
             .with_task_offset_interval_ms(TASK_OFFSETS_MS)
             .with_acceptable_recovery_lag(RECOVERY_LAG);
-        if joins || before.is_none_or(|before| before.assigned != current.assigned) {
+        let is_new = request.member_epoch == JOIN
+            || before.is_none_or(|before| before.assigned != current.assigned);
+        // A member with its previous epoch, or with other tasks than it was given, may have missed an answer.
+        let has_missed = before.is_some_and(|before| before.epoch != request.member_epoch)
+            || owned.is_some_and(|owned| !current.assigned.is_same_as(owned));
+        if is_new || has_missed {
             let [active, standby, warmup] = current.assigned.each().map(|tasks| {
                 Some(by_part(tasks.keys(), |part, partitions| {
                     TaskIds::default().with_subtopology_id(part).with_partitions(partitions)
@@ -246,7 +250,7 @@ impl StreamsGroup {
                 .with_active_tasks(active)
                 .with_standby_tasks(standby)
                 .with_warmup_tasks(warmup);
-            self.endpoints_epoch += i32::from(has_endpoint);
+            self.endpoints_epoch += i32::from(has_endpoint && is_new);
         }
         if self.endpoints_epoch != request.endpoint_information_epoch {
             response.partitions_by_user_endpoint = Some(self.endpoints(around));

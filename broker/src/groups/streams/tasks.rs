@@ -52,6 +52,10 @@ impl Held {
         roles.all(|(held, wanted)| wanted.iter().all(|task| held.contains_key(task)))
     }
 
+    pub(super) fn is_same_as(&self, wanted: &Wanted) -> bool {
+        self.each().into_iter().zip(wanted.each()).all(|(held, wanted)| held.keys().eq(wanted))
+    }
+
     pub(super) fn has_in_any_role(&self, task: &Task) -> bool {
         self.each().into_iter().any(|held| held.contains_key(task))
     }

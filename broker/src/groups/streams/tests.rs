@@ -385,6 +385,20 @@ fn members_learn_where_state_can_be_asked_for_and_that_all_have_to_stop() {
     assert_eq!(world.clients["a"].status, [4]);
 }
 
+#[test]
+fn a_member_that_has_missed_its_tasks_is_told_of_them_again() {
+    let mut world = World::new(word_count(), &[("lines", 2)]);
+    let previous = world.join("a").unwrap();
+    let epoch = world.beat("a").unwrap();
+    let tasks = world.clients["a"].tasks.clone();
+    assert_eq!(tasks.active.len(), 4);
+    for epoch in [previous, epoch] {
+        world.clients.insert("a", Client { epoch, ..Client::default() });
+        world.beat("a").unwrap();
+        assert_eq!(world.clients["a"].tasks, tasks);
+    }
+}
+
 /// Two streams are joined, of which one is written again before.
 fn joined(partitions: i32) -> Topology {
     let group = CopartitionGroup::default()
