@@ -5,7 +5,7 @@
 use super::member::Current;
 use super::membership::JOIN;
 use super::tasks::{Wanted, by_part, tasks_of};
-use super::topology::{Plan, Status, sources};
+use super::topology::{PARTITIONS_MAX, Plan, Status, sources};
 use super::{About, Around, Changes, Code, Refusal, StreamsGroup, unknown};
 use bytes::{Bytes, BytesMut};
 use loglane_protocol::messages::create_topics_request::CreatableTopic;
@@ -55,7 +55,7 @@ impl StreamsGroup {
         around: &Around<'_>,
     ) -> Result<Beaten, Refusal> {
         let request = beat.request;
-        let (id, owned) = (&request.member_id, owned(request));
+        let (id, owned) = (&request.member_id, owned(request)?);
         let replaced = self.admit(request, owned.as_ref(), around)?;
         let new_topology = self.new_topology(request.topology.as_ref())?;
         let new_plan = self.new_plan(new_topology.as_ref(), around)?;
@@ -305,15 +305,17 @@ fn status(status: Status, detail: String) -> SaidStatus {
 }
 
 /// What a member says that it has. It says all of it, or nothing.
-fn owned(request: &StreamsGroupHeartbeatRequest) -> Option<Wanted> {
-    let tasks = |parts: &Vec<OwnedTasks>| {
-        tasks_of(parts.iter().map(|part| (&part.subtopology_id, &part.partitions)))
+fn owned(request: &StreamsGroupHeartbeatRequest) -> Result<Option<Wanted>, Refusal> {
+    let said = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
+    let [Some(active), Some(standby), Some(warmup)] = said else { return Ok(None) };
+    let tasks = |parts: &[OwnedTasks]| {
+        if parts.iter().map(|part| part.partitions.len()).sum::<usize>() > PARTITIONS_MAX {
+            let message = format!("no topology has more than {PARTITIONS_MAX} tasks");
+            return Err(Refusal { code: Code::InvalidRequest, message });
+        }
+        Ok(tasks_of(parts.iter().map(|part| (&part.subtopology_id, &part.partitions))))
     };
-    Some(Wanted {
-        active: tasks(request.active_tasks.as_ref()?),
-        standby: tasks(request.standby_tasks.as_ref()?),
-        warmup: tasks(request.warmup_tasks.as_ref()?),
-    })
+    Ok(Some(Wanted { active: tasks(active)?, standby: tasks(standby)?, warmup: tasks(warmup)? }))
 }
 
 /// The topology as the log has it: in the same bytes as the request.

@@ -399,6 +399,24 @@ fn a_member_that_has_missed_its_tasks_is_told_of_them_again() {
     }
 }
 
+#[test]
+fn a_topology_with_too_many_partitions_is_refused_before_it_has_tasks() {
+    let reads = |id: i32, times| {
+        let part = Subtopology::default().with_subtopology_id(text(&id.to_string()));
+        part.with_source_topics(vec![text("in").into(); times])
+    };
+    let changelogs = (0..100).map(|number| topic(&format!("state-{number}"), 0));
+    for parts in [
+        (0..101).map(|id| reads(id, 1)).collect(),
+        vec![reads(0, 101)],
+        vec![reads(0, 1).with_state_changelog_topics(changelogs.collect())],
+        vec![reads(0, 1).with_repartition_source_topics(vec![topic("own", i32::MAX)])],
+    ] {
+        let mut world = World::new(Topology::default().with_subtopologies(parts), &[("in", 1_000)]);
+        assert_eq!(world.join("a"), Err(Code::StreamsInvalidTopology));
+    }
+}
+
 /// Two streams are joined, of which one is written again before.
 fn joined(partitions: i32) -> Topology {
     let group = CopartitionGroup::default()

@@ -13,6 +13,10 @@ use loglane_protocol::messages::streams_group_topology_value::{Subtopology, Topi
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+/// A topology has at most this number of partitions to read and of changelogs, and so at most as many tasks. A heartbeat of a few KB could
+/// otherwise ask for millions. Each task takes some 250 bytes, and one record has to hold all tasks of a member.
+pub(super) const PARTITIONS_MAX: usize = 100_000;
+
 /// Why members have no tasks, by Kafka's numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Status {
@@ -142,7 +146,7 @@ impl<'a> Planning<'a> {
                 }
             }
         }
-        let mut plan = Plan::default();
+        let (mut plan, mut partitions) = (Plan::default(), 0_usize);
         for part in parts {
             let counts = self::sources(part).filter_map(|name| self.count(name));
             let Some(tasks) = counts.max() else {
@@ -151,6 +155,15 @@ impl<'a> Planning<'a> {
                 return Err(Fault::Invalid(message));
             };
             let changelogs = part.state_changelog_topics.iter();
+            let read = self::sources(part).filter_map(|name| self.count(name));
+            let written = changelogs.clone().map(|topic| topic.partitions.max(tasks));
+            let counts = read.chain(written).map(|count| usize::try_from(count).unwrap_or(0));
+            partitions = counts.fold(partitions, usize::saturating_add);
+            if partitions > PARTITIONS_MAX {
+                return Err(Fault::Invalid(format!(
+                    "the topology is too large: its subtopologies have more than {PARTITIONS_MAX} partitions of source topics and changelogs"
+                )));
+            }
             self.counts.extend(changelogs.map(|topic| (&topic.name, tasks)));
             let is_stateful = !part.state_changelog_topics.is_empty();
             plan.parts.insert(part.subtopology_id.clone(), Part { tasks, is_stateful });
