@@ -158,6 +158,7 @@ impl Server {
             let broker = Arc::clone(&server.broker);
             member.serve(&server.broker.topics, move |deleted| broker.follow_cluster(deleted))?;
         }
+        shared.places.open();
         Ok(server)
     }
 

@@ -38,7 +38,7 @@ struct Listening {
 enum Accepted {
     /// No further client waits.
     All,
-    /// All places are taken. The loop gets [`Mail::Accept`] when one is free.
+    /// There is no free place. The loop gets [`Mail::Accept`] when there is one.
     Full,
     /// The other clients have to wait for this time.
     Later(Duration),
@@ -97,6 +97,7 @@ impl Acceptor {
             let now = Instant::now();
             match self.places.room(number, now) {
                 Room::Free => {}
+                Room::Closed => return Accepted::Full,
                 Room::Full(max) => {
                     tracing::warn!(max, listener = %endpoint.address, "no more clients can connect until others leave");
                     return Accepted::Full;

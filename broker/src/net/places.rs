@@ -40,6 +40,8 @@ struct Taken {
     of_addresses: HashMap<IpAddr, usize>,
     rate: Option<Rate>,
     of_listeners: Vec<OfListener>,
+    /// The broker can answer clients.
+    is_open: bool,
     /// Somebody waits for a place.
     is_awaited: bool,
 }
@@ -55,6 +57,8 @@ struct OfListener {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Room {
     Free,
+    /// The broker is starting. The loop that accepts clients is told when it has started.
+    Closed,
     /// So many are there, and no more may be. The loop that accepts clients is told when one has left.
     Full(usize),
     /// After this time: too many have come.
@@ -94,6 +98,7 @@ impl Places {
             of_addresses: HashMap::new(),
             rate: rate(options.connections_rate_max),
             of_listeners: of_listeners.collect(),
+            is_open: false,
             is_awaited: false,
         };
         let exempt = exempt_listener(options);
@@ -109,9 +114,24 @@ impl Places {
         }))
     }
 
+    /// Lets clients in. Until now they have waited: a member of a cluster would have told them that their topics do not exist.
+    pub(crate) fn open(&self) {
+        self.taken().is_open = true;
+        self.wake_acceptor();
+    }
+
+    fn wake_acceptor(&self) {
+        if let Some(acceptor) = self.loops.first() {
+            acceptor.post(Mail::Accept);
+        }
+    }
+
     /// Whether another client may come by a listener.
     pub(super) fn room(&self, listener: usize, now: Instant) -> Room {
         let mut taken = self.taken();
+        if !taken.is_open {
+            return Room::Closed;
+        }
         let own = taken.of_listeners.get(listener);
         let is_exempt = self.exempt == Some(listener);
         let all_max = if is_exempt { self.descriptors } else { self.all_max };
@@ -191,8 +211,8 @@ impl Drop for Place {
         }
         let is_awaited = std::mem::take(&mut taken.is_awaited);
         drop(taken);
-        if is_awaited && let Some(acceptor) = self.places.loops.first() {
-            acceptor.post(Mail::Accept);
+        if is_awaited {
+            self.places.wake_acceptor();
         }
     }
 }
@@ -206,7 +226,15 @@ mod tests {
     fn places(set: impl FnOnce(&mut Options)) -> Result<Arc<Places>, Error> {
         let mut options = Options::new("");
         set(&mut options);
-        Places::new(&options, 3, &Loops::new(1, &Backlog::new(0)).unwrap())
+        opened(&options, 3)
+    }
+
+    fn opened(options: &Options, descriptors: usize) -> Result<Arc<Places>, Error> {
+        let places = Places::new(options, descriptors, &Loops::new(1, &Backlog::new(0)).unwrap())?;
+        assert_eq!(places.room(0, Instant::now()), Room::Closed);
+        places.open();
+        places.loops[0].take(&mut Vec::new());
+        Ok(places)
     }
 
     #[test]
@@ -254,7 +282,6 @@ mod tests {
 
     #[test]
     fn clients_do_not_lock_other_brokers_out() {
-        let now = Instant::now();
         // The limits are the number of connections, the descriptors, and the rate.
         for (connections_max, rate_max, clients) in [(2, 100, 2), (100, 100, 14), (100, 1, 10)] {
             let mut options = Options::new("");
@@ -263,8 +290,7 @@ mod tests {
             let broker_listener = "INNER".into();
             options.membership = Some(Membership { broker_listener, ..Membership::default() });
             (options.connections_max, options.connections_rate_max) = (connections_max, rate_max);
-            let places = Places::new(&options, 16, &Loops::new(1, &Backlog::new(0)).unwrap());
-            let places = places.unwrap();
+            let (places, now) = (opened(&options, 16).unwrap(), Instant::now());
             let fill = |listener| -> Vec<Place> {
                 let take = || places.take(listener, [127, 0, 0, 1].into(), now).ok();
                 std::iter::from_fn(|| (places.room(listener, now) == Room::Free).then(take)?)
