@@ -276,7 +276,7 @@ fn groups_begin_anew_when_somebody_deletes_all_topics() {
     });
     client.delete_topics(&["t", "__consumer_offsets"]);
     let answered = members[1].receive::<JoinGroupRequest>(3).error_code;
-    assert_eq!(answered, Code::RebalanceInProgress.code(), "it asks again");
+    assert_eq!(answered, Code::NotCoordinator.code(), "it asks again");
     client.make_topic("t");
     assert_eq!(fetch(&mut client, "g", false, 9), (0, -1));
     assert_eq!(client.call(&commit("g", 6), 8).topics[0].partitions[0].error_code, 0);
@@ -456,4 +456,21 @@ fn a_member_cannot_fill_the_memory_with_its_protocols() {
             vec![request.protocols[0].clone().with_metadata(vec![0; bytes].into()); count];
         assert_eq!(client.call(&request, 3).error_code, code);
     }
+}
+
+#[test]
+fn a_member_that_does_not_fit_into_the_record_of_its_group_is_refused_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = start(dir.path());
+    let mut client = Client::new(&server);
+    let mut joins = |member: &str, kilobytes: usize| {
+        let mut request = join("g", member).with_rebalance_timeout_ms(600_000);
+        request.protocols[0].metadata = vec![0; kilobytes << 10].into();
+        client.call(&request, 3)
+    };
+    let first = joins("", 600);
+    assert_eq!(joins("", 1_100).error_code, Code::UnknownServerError.code());
+    assert_eq!(joins("", 600).error_code, Code::CoordinatorNotAvailable.code());
+    let again = joins(&first.member_id, 600);
+    assert_eq!((again.error_code, again.generation_id), (0, first.generation_id));
 }

@@ -61,6 +61,17 @@ impl Classic {
         outcome
     }
 
+    /// How many bytes of metadata the record of the group has at least for other members than the sender of a request.
+    pub(in crate::groups) fn bytes_beside(&self, request: &JoinGroupRequest) -> usize {
+        let instance = &request.group_instance_id;
+        let others = self.members.iter().filter(|(id, member)| {
+            **id != request.member_id && (instance.is_none() || member.instance != *instance)
+        });
+        others
+            .filter_map(|(_, member)| member.protocols.iter().map(|(_, said)| said.len()).min())
+            .sum()
+    }
+
     fn has_room(&self, id: &StrBytes, limits: &Limits) -> bool {
         match self.state {
             State::Empty => true,

@@ -42,8 +42,8 @@ impl Turn<'_> {
         if self.has_applications(&id) || self.is_share_group(&id) {
             return refuse_join(answer, request, Code::InconsistentGroupProtocol);
         }
-        if !self.has_room_for(request) {
-            return refuse_join(answer, request, Code::UnknownServerError);
+        if let Err(code) = self.check_size(request) {
+            return refuse_join(answer, request, code);
         }
         self.end_application(&id);
         self.become_classic(&id);
@@ -79,20 +79,28 @@ impl Turn<'_> {
         self.deliver(&id, outcome);
     }
 
-    /// Whether the record of a group could have this member. All members share that record, so one that is too large would fail each rebalance.
-    fn has_room_for(&self, request: &JoinGroupRequest) -> bool {
+    /// Refuses a member that does not fit into the record of its group. All members share that record, so each rebalance would fail.
+    fn check_size(&mut self, request: &JoinGroupRequest) -> Result<(), Code> {
         let bytes = request.protocols.iter().map(|protocol| protocol.metadata.len()).min();
+        let bytes = bytes.unwrap_or_default();
+        let others = self.classic(&request.group_id).map_or(0, |group| group.bytes_beside(request));
         let bytes_max = self.leader().log().config().batch_bytes_max as usize;
-        let has_room = bytes.is_none_or(|bytes| bytes < bytes_max);
-        if !has_room {
-            let group = request.group_id.as_str();
-            tracing::warn!(
-                group,
-                bytes,
-                "a member is refused, since its metadata is too large for max.message.bytes of __consumer_offsets"
-            );
+        if others + bytes < bytes_max {
+            return Ok(());
         }
-        has_room
+        let group = request.group_id.as_str();
+        tracing::warn!(
+            group,
+            bytes,
+            others,
+            "a member is refused, since its group would be too large for max.message.bytes of __consumer_offsets"
+        );
+        // After the second code it tries again, and gets in when others have left.
+        Err(if bytes >= bytes_max {
+            Code::UnknownServerError
+        } else {
+            Code::CoordinatorNotAvailable
+        })
     }
 
     pub(crate) fn sync(&mut self, request: &SyncGroupRequest, answer: Answer) {
