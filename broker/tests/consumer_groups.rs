@@ -367,6 +367,21 @@ fn a_group_goes_from_the_classic_protocol_to_the_new_one_and_back_with_its_membe
 }
 
 #[test]
+fn a_member_that_is_too_large_to_store_does_not_change_the_protocol_of_a_group() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = start(dir.path());
+    let mut client = Client::new(&server);
+    make(&mut client, "t", 2);
+    let mut old = Classic { id: StrBytes::new(), generation: -1 };
+    assert_eq!(old.join(&mut client), Some(2));
+    let topics = (0..5_000).map(|number| text(&format!("{number:0240}")).into());
+    let large = joins("g", "large").with_subscribed_topic_names(Some(topics.collect()));
+    assert_eq!(client.call(&large, 1).error_code, Code::UnknownServerError.code());
+    let listed = client.call(&ListGroupsRequest::default(), 5).groups;
+    assert_eq!((&*listed[0].group_type, old.beat(&mut client)), ("classic", 0));
+}
+
+#[test]
 fn members_share_out_partitions_as_the_broker_is_told() {
     let dir = tempfile::tempdir().unwrap();
     let mut options = Options::new(dir.path());
