@@ -131,6 +131,10 @@ protocol: ## write protocol/src/messages anew from protocol/messages.list and Ka
 		mvn -q dependency:get -Dtransitive=false -Dartifact=org.apache.kafka:$${jar%%/*}:4.4.0; done
 	@protocol/generate.py $(addprefix ~/.m2/repository/org/apache/kafka/,$(KAFKA_JARS))
 
+kafka-names: ## write broker/src/configs/kafka.tsv anew from the settings and records of a Kafka (LIBS=its folder of jars; a JDK)
+	java -cp '$(LIBS)/*' broker/tests/kafka/Names.java > broker/src/configs/kafka.tsv.new
+	@mv broker/src/configs/kafka.tsv.new broker/src/configs/kafka.tsv
+
 VERSION = $(shell sed -nE 's/^version = "(.*)"/\1/p' Cargo.toml)
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 static: ## the program as one file that needs no library: target/static/loglane (packages/Containerfile)
@@ -167,5 +171,5 @@ docs: ## the documentation of all languages as one static site: target/site/inde
 clean: ## remove what was built
 	rm -rf target .cache fuzz/target
 
-.PHONY: help demo serve cluster protocol static image plot plot-durable bench-compaction bench-peers bench-hot instructions flame test test-all check unit bindings go java raft-crash raft-bench \
+.PHONY: help demo serve cluster protocol kafka-names static image plot plot-durable bench-compaction bench-peers bench-hot instructions flame test test-all check unit bindings go java raft-crash raft-bench \
 	kafka-agent kafka kafka-cluster kafka-test loom fuzz-slice fuzz sim requests crash header install-c dist docs clean

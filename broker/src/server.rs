@@ -4,23 +4,24 @@
 
 use crate::broker::Broker;
 use crate::cluster::Member;
-use crate::configs::{Defaults, OfGroups};
+use crate::configs::{self, Defaults, OfGroups, Start};
 use crate::context::Context;
 use crate::endpoint::{Endpoint, bind};
 use crate::error::Error;
 use crate::groups::Groups;
 use crate::groups::directory::{self, Answering};
 use crate::jobs::Jobs;
-use crate::metadata::Policies;
+use crate::metadata::{Policies, Takeover};
 use crate::monitor::Monitor;
 use crate::net::{Backlog, EventLoop, Loops, Memory, Places, Shared};
 use crate::pool::Pool;
 use crate::security::Security;
 use crate::shares::Shares;
+use crate::sync::Mutex;
 use crate::threads::Threads;
 use crate::topics::Topics;
 use crate::transactions::Transactions;
-use crate::{Options, certificates, coordinator, identity, metadata, recovery};
+use crate::{Options, certificates, coordinator, identity, recovery};
 use loglane::io::{Clock, SystemClock};
 use loglane::{Config, Engine, EngineOptions, HighWatermark};
 use rustix::process::{Resource, getrlimit};
@@ -48,7 +49,10 @@ impl Server {
     ///
     /// # Errors
     /// [`Error::Listen`]; [`Error::Engine`] if the directory cannot be opened; [`Error::Io`].
-    pub fn start(options: Options) -> Result<Server, Error> {
+    pub fn start(mut options: Options) -> Result<Server, Error> {
+        let takeover =
+            options.membership.is_none().then(|| Takeover::read(&options)).transpose()?;
+        takeover.iter().for_each(|takeover| takeover.change(&mut options));
         let (mut sockets, mut endpoints) = (Vec::new(), Vec::new());
         for (number, listener) in options.listeners().into_iter().enumerate() {
             let (socket, endpoint) = Endpoint::open(&options, number, listener)?;
@@ -67,10 +71,17 @@ impl Server {
             engines.push(open_engine(&options, dir, &clock, files)?);
         }
         let cluster_id = identity::cluster_id(&options.dir)?;
-        if options.membership.is_none() {
-            metadata::take_back(&options, &engine, &cluster_id)?;
-            directory::bring_groups_in_line(&engine, &options);
-        }
+        let defaults = match takeover {
+            Some(takeover) => {
+                let defaults = takeover.apply(&options, &engine, &cluster_id)?;
+                directory::bring_groups_in_line(&engine, &options);
+                Some(defaults)
+            }
+            None => {
+                options.topic_defaults = defaults_of_member(&options, &engines)?;
+                None
+            }
+        };
         let loops =
             Arc::new(Loops::new(options.threads, &Backlog::new(options.requests_bytes_max))?);
         let threads = {
@@ -84,13 +95,17 @@ impl Server {
         let group_settings = Arc::new(own.map_or_else(|| Ok(OfGroups::told()), OfGroups::open)?);
         let told = {
             let (security, group_settings) = (Arc::clone(&security), Arc::clone(&group_settings));
-            move |policies: &Policies| policies.take_effect(&security, &group_settings)
+            let tell_of_changes = teller_of_changes(&options);
+            move |policies: &Policies| {
+                policies.take_effect(&security, &group_settings);
+                tell_of_changes(policies);
+            }
         };
         let member = Member::join(&options, &engines, &endpoints, &threads, told)?.map(Arc::new);
         let disk = Arc::new(Pool::new(&threads));
-        let topics = match &member {
-            Some(_) => Topics::of_cluster(&engine, &disk),
-            None => Topics::new(&engine, &disk)?,
+        let topics = match defaults {
+            None => Topics::of_cluster(&engine, &disk),
+            Some(defaults) => Topics::new(&engine, &disk, defaults)?,
         };
         let topics = Arc::new(topics);
         coordinator::complete_settings(&engine, &topics);
@@ -253,6 +268,28 @@ impl Descriptors {
     }
 }
 
+/// The defaults of a member's topics, with the topics of each directory that keep their records.
+fn defaults_of_member(options: &Options, engines: &[Arc<Engine>]) -> Result<Defaults, Error> {
+    let more = options.membership.iter().flat_map(|member| &member.more_dirs);
+    let mut defaults = options.topic_defaults.clone();
+    for (dir, engine) in std::iter::once(&options.dir).chain(more).zip(engines) {
+        Start::of(dir)?.finish(options, dir, engine, &mut defaults)?;
+    }
+    Ok(defaults)
+}
+
+/// Writes to the log which dynamic settings of a member do not hold, whenever they have changed.
+fn teller_of_changes(options: &Options) -> impl Fn(&Policies) + Send + 'static {
+    let (options, told) = (options.clone(), Mutex::<[configs::Values; 2]>::default());
+    move |policies| {
+        let changed = policies.of_broker(options.node_id);
+        let now = changed.map(|(_, values)| values.clone());
+        if std::mem::replace(&mut *told.lock(), now.clone()) != now {
+            configs::tell_of_unserved(&options, changed, configs::holds_on_a_member);
+        }
+    }
+}
+
 /// Opens a directory. The event loops run the engine of the first one, and any other engine has threads of its own.
 fn open_engine(
     options: &Options,
@@ -284,6 +321,8 @@ pub(crate) fn engine_options(
     defaults: &Defaults,
 ) -> loglane::Result<EngineOptions> {
     let options = EngineOptions::from(config).set("message.timestamp.after.max.ms", "3600000")?;
+    // Stored settings may be out of date until Kafka's metadata is read.
+    let options = options.cleanup_waits_for_defaults(true);
     defaults.of_topics().try_fold(options, |options, (name, value)| options.set(name, &value))
 }
 

@@ -405,7 +405,12 @@ fn members_share_out_partitions_as_the_broker_is_told() {
 #[test]
 fn a_group_has_times_of_its_own() {
     let dir = tempfile::tempdir().unwrap();
-    let server = start(dir.path());
+    let (mut properties, mut options) = (Properties::default(), Options::new(dir.path()));
+    properties.set("group.consumer.min.heartbeat.interval.ms", "100").unwrap();
+    properties.set("group.consumer.min.session.timeout.ms", "300").unwrap();
+    properties.apply(&mut options).unwrap();
+    options.listen.set_port(0);
+    let server = Server::start(options).unwrap();
     let mut client = Client::new(&server);
     make(&mut client, "t", 1);
     let mut set = |name: &str, value: &str| {
@@ -420,6 +425,7 @@ fn a_group_has_times_of_its_own() {
     let invalid = Code::InvalidConfig.code();
     assert_eq!(set("consumer.heartbeat.interval.ms", "45000"), invalid, "as long as the session");
     assert_eq!(set("session.timeout.ms", "1"), invalid, "that is a client's");
+    assert_eq!(set("consumer.heartbeat.interval.ms", "99"), invalid, "below the broker's limit");
     assert_eq!(set("consumer.heartbeat.interval.ms", "100"), 0);
     assert_eq!(set("consumer.session.timeout.ms", "300"), 0);
     let topics = Some(vec![text("t").into()]);

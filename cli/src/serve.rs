@@ -45,6 +45,10 @@ pub(crate) struct Serve {
     /// Accept clients of other machines, though they need not log in
     #[arg(long)]
     insecure: bool,
+    /// Let the defaults of topics, such as log.retention.bytes, also hold for the topics that have kept their records so far. This
+    /// deletes records. Once is enough
+    #[arg(long)]
+    apply_defaults: bool,
 }
 
 /// Starts the broker as soon as no other process has the directory. The other process may be a broker at the same
@@ -190,6 +194,7 @@ impl Serve {
             options.advertised = Some((host.clone(), *port));
         }
         options.monitor = self.monitor;
+        options.applies_defaults = self.apply_defaults;
         if let Some(dir) = &global.dir {
             options.dir.clone_from(dir);
         }

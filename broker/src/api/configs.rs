@@ -2,28 +2,27 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::altering::{Altered, Altering, Wanted, check_all};
+use super::{Api, Request, Unreadable};
 use crate::broker::Broker;
-use crate::configs::{self, Change, Setting};
+use crate::configs::{self, Change, Defaults, Dynamic, Remembered, Setting, Source, Values};
 use crate::endpoint;
 use crate::error::{Refused, described};
 use crate::net::Answer;
 use crate::security::{Access, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
-use loglane_protocol::messages::alter_configs_response::AlterConfigsResourceResponse as Altered;
 use loglane_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use loglane_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
-use loglane_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse as AlteredInPart;
 use loglane_protocol::messages::list_config_resources_response::ConfigResource;
 use loglane_protocol::messages::{
-    AlterConfigsRequest, AlterConfigsResponse, ApiKey, DescribeConfigsRequest,
-    DescribeConfigsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-    ListConfigResourcesRequest, ListConfigResourcesResponse, TopicName,
+    AlterConfigsRequest, ApiKey, DescribeConfigsRequest, DescribeConfigsResponse,
+    IncrementalAlterConfigsRequest, ListConfigResourcesRequest, ListConfigResourcesResponse,
+    TopicName,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) const APIS: &[Api] = &[
@@ -31,16 +30,10 @@ pub(super) const APIS: &[Api] = &[
         describe(broker, request.access(broker), request.read_asking()?, answer, settings_of);
         Ok(())
     }),
-    Api::new::<AlterConfigsRequest>(ApiKey::AlterConfigs, |broker, request, answer| {
-        alter(broker, request.access(broker), request.read()?, answer);
-        Ok(())
-    }),
+    Api::new::<AlterConfigsRequest>(ApiKey::AlterConfigs, alter::<AlterConfigsRequest>),
     Api::new::<IncrementalAlterConfigsRequest>(
         ApiKey::IncrementalAlterConfigs,
-        |broker, request, answer| {
-            alter_some(broker, request.access(broker), request.read()?, answer);
-            Ok(())
-        },
+        alter::<IncrementalAlterConfigsRequest>,
     ),
     Api::new::<ListConfigResourcesRequest>(
         ApiKey::ListConfigResources,
@@ -70,9 +63,9 @@ pub(super) const APIS: &[Api] = &[
 /// What has settings, with Kafka's numbers.
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
-const LOGGER: i8 = 8;
+pub(super) const LOGGER: i8 = 8;
 pub(super) const CLIENT_METRICS: i8 = 16;
-const GROUP: i8 = 32;
+pub(super) const GROUP: i8 = 32;
 
 /// The largest number of groups whose settings one request gets. Any name has the defaults, so what the broker has is no limit for these.
 const GROUPS_MAX: usize = 1_000;
@@ -130,25 +123,40 @@ pub(super) fn settings_of(
         TOPIC => {
             super::topics::check_name(name)?;
             match broker.topics.by_name(name) {
-                Some(_) => {
-                    let defaults = &broker.options.topic_defaults;
-                    configs::of_topic(&broker.engine, defaults, name).map_err(described)
-                }
+                Some(_) => configs::of_topic(&broker.engine, &broker.topics.defaults(), name)
+                    .map_err(described),
                 None => Err((Code::UnknownTopicOrPartition, None)),
             }
         }
-        // Those of all brokers together: none were set.
-        BROKER if name.is_empty() => Ok(Vec::new()),
         BROKER => {
-            check_broker(broker, name)?;
-            let [listening, advertised] = endpoint::listeners(&broker.endpoints);
-            Ok(configs::of_broker(&broker.options, listening, advertised))
+            let remembered = Remembered::read(&broker.options.dir).map_err(not_stored)?;
+            of_brokers(broker, name, remembered.changed())
         }
         GROUP if name.is_empty() => refuse("Group name must not be empty".into()),
         GROUP => Ok(broker.group_settings.describe(&broker.options, name)),
         LOGGER | CLIENT_METRICS => Ok(Vec::new()),
         other => refuse(format!("Unsupported resource type: {other}")),
     }
+}
+
+/// The settings of this broker, or with an empty name those that were changed for all brokers.
+pub(super) fn of_brokers(
+    broker: &Broker,
+    name: &str,
+    changed: [(Source, &Values); 2],
+) -> Result<Vec<Setting>, Refused> {
+    let mut all = Vec::new();
+    if !name.is_empty() {
+        check_broker(broker, name)?;
+        let [listening, advertised] = endpoint::listeners(&broker.endpoints);
+        all = configs::of_broker(&broker.options, listening, advertised);
+    }
+    for (source, values) in changed.into_iter().rev() {
+        if source == Source::ChangedForAll || !name.is_empty() {
+            configs::add_changed(&mut all, source, values);
+        }
+    }
+    Ok(all)
 }
 
 /// Whether the client may do this with the settings of a resource.
@@ -198,176 +206,111 @@ fn shown_as(setting: Setting, request: &DescribeConfigsRequest) -> DescribeConfi
         .with_documentation(documentation)
 }
 
-/// What is to change of one topic, or of the broker.
-struct Wanted<'a> {
-    kind: i8,
-    name: &'a StrBytes,
-    /// Name, operation and value of each setting.
-    changes: Vec<(&'a StrBytes, i8, Option<&'a StrBytes>)>,
-}
-
-/// Sets what is said, and takes all else back.
-fn alter(broker: &Arc<Broker>, access: Access, request: AlterConfigsRequest, answer: Answer) {
-    let broker = Arc::clone(broker);
-    Arc::clone(&broker).jobs.run(move || {
-        let wanted = request.resources.iter().map(|resource| Wanted {
-            kind: resource.resource_type,
-            name: &resource.resource_name,
-            changes: resource.configs.iter().map(|c| (&c.name, SET, c.value.as_ref())).collect(),
-        });
-        let altered = alter_all(&broker, &access, wanted.collect(), true, request.validate_only);
-        let responses = altered.map(|(kind, name, (code, message))| {
-            Altered::default()
-                .with_resource_type(kind)
-                .with_resource_name(name)
-                .with_error_code(code)
-                .with_error_message(message)
-        });
-        answer.send(&AlterConfigsResponse::default().with_responses(responses.collect()));
-    });
-}
-
-/// Changes what is said, and leaves the rest.
-fn alter_some(
+/// Makes all changes, one resource after the other.
+fn alter<R: Altering>(
     broker: &Arc<Broker>,
-    access: Access,
-    request: IncrementalAlterConfigsRequest,
+    request: Request,
     answer: Answer,
-) {
+) -> Result<(), Unreadable> {
+    let (access, asked) = (request.access(broker), request.read::<R>()?);
     let broker = Arc::clone(broker);
     Arc::clone(&broker).jobs.run(move || {
-        let wanted = request.resources.iter().map(|resource| Wanted {
-            kind: resource.resource_type,
-            name: &resource.resource_name,
-            changes: {
-                let configs = resource.configs.iter();
-                configs.map(|c| (&c.name, c.config_operation, c.value.as_ref())).collect()
-            },
+        let results = check_all(&asked.wanted(), |wanted| {
+            check_access(&access, Operation::AlterConfigs, wanted.kind, wanted.name)?;
+            alter_one(&broker, wanted, R::IS_WHOLE, asked.only_validates())
         });
-        let altered = alter_all(&broker, &access, wanted.collect(), false, request.validate_only);
-        let responses = altered.map(|(kind, name, (code, message))| {
-            AlteredInPart::default()
-                .with_resource_type(kind)
-                .with_resource_name(name)
-                .with_error_code(code)
-                .with_error_message(message)
-        });
-        let response = IncrementalAlterConfigsResponse::default();
-        answer.send(&response.with_responses(responses.collect()));
+        answer.send(&asked.answered(results));
     });
+    Ok(())
 }
 
-/// Kafka's numbers of what is done to a setting.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
-const APPEND: i8 = 2;
-const SUBTRACT: i8 = 3;
-
-/// Makes all changes, one resource after the other. Gives code and message for each.
-fn alter_all<'a>(
-    broker: &'a Broker,
-    access: &'a Access,
-    all: Vec<Wanted<'a>>,
-    is_whole: bool,
-    validate_only: bool,
-) -> impl Iterator<Item = (i8, StrBytes, (i16, Option<StrBytes>))> + 'a {
-    let mut counts: BTreeMap<(i8, String), u32> = BTreeMap::new();
-    for wanted in &all {
-        *counts.entry((wanted.kind, wanted.name.to_string())).or_default() += 1;
+fn alter_one(broker: &Broker, wanted: &Wanted<'_>, is_whole: bool, validate_only: bool) -> Altered {
+    match wanted.kind {
+        TOPIC if wanted.name.is_empty() => {
+            refuse("Default topic resources are not allowed.".into())
+        }
+        TOPIC => alter_topic(broker, wanted, is_whole, validate_only),
+        BROKER => alter_broker(broker, wanted, is_whole, validate_only),
+        GROUP if wanted.name.is_empty() => {
+            refuse("Default group resources are not allowed.".into())
+        }
+        GROUP => {
+            let (options, group) = (&broker.options, wanted.name.as_str());
+            broker.group_settings.change(
+                options,
+                group,
+                &wanted.changes()?,
+                is_whole,
+                validate_only,
+            )
+        }
+        CLIENT_METRICS => refuse("This broker does not collect the metrics of clients.".into()),
+        _ => wanted.refuse_kind(),
     }
-    all.into_iter().map(move |wanted| {
-        let altered = match counts.get(&(wanted.kind, wanted.name.to_string())) {
-            Some(1) => check_access(access, Operation::AlterConfigs, wanted.kind, wanted.name)
-                .and_then(|()| alter_one(broker, &wanted, is_whole, validate_only)),
-            _ => refuse("Each resource must appear at most once.".into()),
-        };
-        let (code, message) = match altered {
-            Ok(()) => (0, None),
-            Err((code, message)) => (code.code(), message.map(StrBytes::from_string)),
-        };
-        (wanted.kind, wanted.name.clone(), (code, message))
-    })
 }
 
-fn alter_one(
+fn alter_topic(
     broker: &Broker,
     wanted: &Wanted<'_>,
     is_whole: bool,
     validate_only: bool,
-) -> Result<(), Refused> {
-    let names: BTreeSet<&str> = wanted.changes.iter().map(|(name, ..)| name.as_str()).collect();
-    if names.len() < wanted.changes.len() {
-        return refuse("Error due to duplicate config keys".into());
-    }
-    let without = wanted.changes.iter().filter(|(_, op, value)| *op != DELETE && value.is_none());
-    let without: Vec<&str> = without.map(|(name, ..)| name.as_str()).collect();
-    if !without.is_empty() {
-        return refuse(format!("Null value not supported for : {}", without.join(", ")));
-    }
-    match wanted.kind {
-        TOPIC => {}
-        BROKER => {
-            if !wanted.name.is_empty() {
-                check_broker(broker, wanted.name)?;
-            }
-            if names.is_empty() {
-                return Ok(());
-            }
-            let names: Vec<&str> = names.into_iter().collect();
-            let names = names.join(", ");
-            return refuse(format!("Cannot update these configs dynamically: [{names}]"));
-        }
-        GROUP if wanted.name.is_empty() => {
-            return refuse("Default group resources are not allowed.".into());
-        }
-        GROUP => {
-            let changes = wanted.changes()?;
-            let settings = &broker.group_settings;
-            let (options, group) = (&broker.options, wanted.name.as_str());
-            return settings.change(options, group, &changes, is_whole, validate_only);
-        }
-        LOGGER | CLIENT_METRICS => {
-            return refuse("This broker has settings of topics and groups only.".into());
-        }
-        other => return refuse(format!("Unknown resource type {other}")),
-    }
-    let topic = wanted.name.as_str();
-    if topic.is_empty() {
-        return refuse("Default topic resources are not allowed.".into());
-    }
+) -> Altered {
+    let (engine, topic) = (&broker.engine, wanted.name.as_str());
     super::topics::check_name(topic)?;
     if broker.topics.by_name(topic).is_none() {
         let message = format!("The topic '{topic}' does not exist.");
         return Err((Code::UnknownTopicOrPartition, Some(message)));
     }
-    let stored = configs::held(&broker.engine, topic).map_err(described)?;
+    let stored = configs::held(engine, topic).map_err(described)?;
     let mut changes = wanted.changes()?;
+    let names: BTreeSet<&str> = changes.iter().map(|(name, _)| *name).collect();
     if is_whole {
         let others = stored.keys().filter(|name| !names.contains(*name));
         changes.extend(others.map(|name| (*name, Change::Delete)));
     }
-    let (change, _) = configs::change(&broker.options.topic_defaults, &stored, changes)?;
-    match validate_only {
-        true => Ok(()),
-        false => broker.engine.configure_topic(topic, &change).map_err(described),
+    let (change, _) = configs::change(&broker.topics.defaults(), &stored, changes)?;
+    if validate_only {
+        return Ok(());
     }
+    let change = configs::resume(engine, topic, change, |name| names.contains(name));
+    change.and_then(|change| broker.topics.configure(topic, &change)).map_err(described)
 }
 
-impl<'a> Wanted<'a> {
-    fn changes(&self) -> Result<Vec<(&'a str, Change<'a>)>, Refused> {
-        let changes = self.changes.iter().map(|(name, operation, value)| {
-            let value = value.map_or("", |value| value.as_str());
-            let change = match *operation {
-                SET => Change::Set(value),
-                DELETE => Change::Delete,
-                APPEND => Change::Append(value),
-                SUBTRACT => Change::Subtract(value),
-                other => return refuse(format!("Unknown operations type {other}")),
-            };
-            Ok((name.as_str(), change))
-        });
-        changes.collect()
+/// Defaults of topics change at once. Other dynamic settings come from Kafka, and can only be deleted, which holds from the next start on.
+fn alter_broker(
+    broker: &Broker,
+    wanted: &Wanted<'_>,
+    is_whole: bool,
+    validate_only: bool,
+) -> Altered {
+    let (options, level, changes) = (&broker.options, wanted.level(broker)?, wanted.changes()?);
+    let fixed =
+        changes.iter().filter(|(name, change)| *change != Change::Delete && !Defaults::has(name));
+    let fixed: Vec<&str> = fixed.map(|(name, _)| *name).collect();
+    if !fixed.is_empty() {
+        return refuse(format!("Cannot update these configs dynamically: [{}]", fixed.join(", ")));
     }
+    let mut remembered = Remembered::read(&options.dir).map_err(not_stored)?;
+    let values =
+        Dynamic { options, changed: remembered.changed() }.change(level, &changes, is_whole)?;
+    for (name, _) in &changes {
+        let set = values.get(*name).and_then(|value| Defaults::default().set(name, value));
+        set.transpose().or_else(refuse)?;
+    }
+    if validate_only {
+        return Ok(());
+    }
+    match level {
+        Source::Changed => remembered.of_broker = values,
+        _ => remembered.of_all_brokers = values,
+    }
+    remembered.write(&options.dir).map_err(not_stored)?;
+    broker.topics.change_defaults(remembered.changed()).map_err(described)
+}
+
+fn not_stored(error: std::io::Error) -> Refused {
+    tracing::error!(%error, "cannot read or store the dynamic settings of the broker");
+    (Code::KafkaStorageError, Some(error.to_string()))
 }
 
 /// What may have settings, beside groups.
@@ -415,6 +358,6 @@ pub(super) fn list(
     response.with_config_resources(found)
 }
 
-fn refuse<T>(message: String) -> Result<T, Refused> {
+pub(super) fn refuse<T>(message: String) -> Result<T, Refused> {
     Err((Code::InvalidRequest, Some(message)))
 }

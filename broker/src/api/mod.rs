@@ -4,6 +4,7 @@
 
 mod absent;
 mod acls;
+mod altering;
 mod cluster;
 mod configs;
 mod consumer_groups;

@@ -122,8 +122,7 @@ pub(super) fn create_one(
     let asked = needed.chain(topic.configs.iter().map(|config| {
         (config.name.as_str(), Change::Set(config.value.as_deref().unwrap_or_default()))
     }));
-    let defaults = &broker.options.topic_defaults;
-    let (change, settings) = configs::change(defaults, &Stored::new(), asked)?;
+    let (change, settings) = configs::change(&broker.topics.defaults(), &Stored::new(), asked)?;
     let count = count_of(broker, topic)?;
     let shown = i32::try_from(count).unwrap_or(i32::MAX);
     if validate_only {
@@ -231,7 +230,7 @@ pub(super) fn check_name(name: &str) -> Result<(), Refused> {
 }
 
 fn shown(broker: &Broker, settings: &Stored) -> Vec<CreatableTopicConfigs> {
-    let settings = configs::of_new_topic(&broker.options.topic_defaults, settings);
+    let settings = configs::of_new_topic(&broker.topics.defaults(), settings);
     let settings = settings.into_iter().map(|setting| {
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_static_str(setting.name))

@@ -2,10 +2,10 @@
 
 #![forbid(unsafe_code)]
 
-use super::check::{host_count, parts_of};
+use super::check::{fraction, host_count, parts_of};
 use super::share::DELIVERIES;
 use super::topic::{Key, Kind};
-use super::{Assignor, Membership, MigrationPolicy, Options, Setting, Source};
+use super::{Assignor, Membership, MigrationPolicy, Options, Setting, Source, group_limits, kafka};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ const ROWS: &[Row] = &[
         |o, v| v.split(',').map(Assignor::from_setting).collect::<Option<_>>().map(|all| o.group_assignors = all)),
     row("group.consumer.heartbeat.interval.ms", COUNT, "Members of the consumer protocol send a heartbeat this often.",
         |o| ms(o.group_consumer_heartbeat_interval), |o, v| put_ms(&mut o.group_consumer_heartbeat_interval, v, 1)),
+    row("group.consumer.max.size", COUNT, "The largest number of members of a group of the consumer protocol.",
+        |o| count(o.group_consumer_members_max), |o, v| put_count(&mut o.group_consumer_members_max, v)),
     row("group.consumer.migration.policy", Kind::OneOf(MigrationPolicy::NAMES), "Which groups may change their protocol while they have members: from the classic protocol to the consumer protocol (upgrade), back (downgrade), both (bidirectional) or none (disabled).",
         |o| o.group_migration.name().to_owned(), |o, v| MigrationPolicy::find(v).map(|policy| o.group_migration = policy)),
     row("group.consumer.session.timeout.ms", COUNT, "A member of the consumer protocol is removed after this long without a heartbeat.",
@@ -113,6 +115,8 @@ const ROWS: &[Row] = &[
         |o| o.engine("compaction_memory_bytes"), |o, v| o.set_engine("compaction_memory_bytes", v, 1 << 10..=64 << 30)),
     row("log.cleaner.enable", Kind::Truth, "If true, the broker compacts topics whose cleanup.policy has compact.",
         |o| (o.engine("compaction_interval_ms") != "0").to_string(), |o, v| o.clean(v == "true")),
+    row("log.cleaner.io.max.bytes.per.second", Kind::Text, "Compaction reads and writes at most this many bytes in a second.",
+        cleaner_rate, put_cleaner_rate),
     row("log.retention.check.interval.ms", Kind::Long(1), "The broker looks for old records to delete this often.",
         |o| o.engine("retention_check_interval_ms"), |o, v| o.set_engine("retention_check_interval_ms", v, 100..=DAY_MS)),
     row("max.connection.creation.rate", SOME, "The largest number of clients that may connect in a second, on average over ten seconds. Others wait. `listener.name.LISTENER.max.connection.creation.rate` is the limit of one listener.",
@@ -222,6 +226,18 @@ fn put_idle(options: &mut Options, value: &str) -> Option<()> {
     Some(())
 }
 
+/// Kafka's largest number stands for no limit, and the engine's 0.
+fn put_cleaner_rate(options: &mut Options, value: &str) -> Option<()> {
+    let rate = fraction(value).filter(|rate| *rate > 0.0)?;
+    let bytes = format!("{:.0}", rate.ceil()).parse::<u64>().unwrap_or(0);
+    options.set_engine("compaction_bytes_per_s", &bytes.to_string(), 0..=u64::MAX)
+}
+
+fn cleaner_rate(options: &Options) -> String {
+    let rate = options.engine("compaction_bytes_per_s");
+    if rate == "0" { format!("{:E}", f64::MAX) } else { rate }
+}
+
 fn idle_ms(duration: Duration) -> String {
     if duration == Duration::MAX { "-1".into() } else { ms(duration) }
 }
@@ -238,13 +254,36 @@ pub(crate) fn set(options: &mut Options, name: &str, value: &str) -> Option<Resu
             Ok(value) => value,
             Err(why) => return Some(Err(why)),
         };
-        let why = || format!("Invalid value {value} for configuration {name}: it is too large");
+        let why =
+            || format!("Invalid value {value} for configuration {name}: it is out of its range");
         return Some((row.set)(options, &value).ok_or_else(why).map(|()| true));
     }
     if let Some((_, _, fixed)) = FIXED.iter().find(|(known, ..)| *known == name) {
         return Some(Ok(value.trim() == *fixed));
     }
+    if let Some(limit) =
+        kafka::find(name).filter(|_| group_limits::names().any(|known| known == name))
+    {
+        return Some(limit.check(value).map(|value| {
+            options.stated.insert(name.to_owned(), value);
+            true
+        }));
+    }
     options.topic_defaults.set(name, value)
+}
+
+/// True for a setting that does something here, and is no default of topics.
+pub(super) fn has(name: &str) -> bool {
+    ROWS.iter().any(|row| row.name == name)
+}
+
+/// The limits for the settings of groups: where each comes from, its name and its value.
+fn limits(options: &Options) -> impl Iterator<Item = (Source, &'static str, String)> {
+    group_limits::names().filter_map(|name| {
+        let source =
+            if options.stated.contains_key(name) { Source::Broker } else { Source::Default };
+        Some((source, name, group_limits::limit(options, name)?.to_string()))
+    })
 }
 
 /// Sets what holds for one listener, by its place in [`Options::listeners`]. `None` for a name that means nothing here.
@@ -281,7 +320,9 @@ pub fn settings() -> Vec<(&'static str, String, &'static str)> {
     let of_topics = defaults.topic_defaults.of_broker().into_iter();
     let of_topics = of_topics.filter(|(_, key, ..)| !key.is_for_tools());
     let of_topics = of_topics.map(|(name, key, value, _)| (name, value, key.documentation));
-    let mut all: Vec<_> = rows.chain(of_topics).collect();
+    let limits =
+        limits(&defaults).map(|(_, name, value)| (name, value, group_limits::documentation(name)));
+    let mut all: Vec<_> = rows.chain(of_topics).chain(limits).collect();
     all.sort_unstable();
     all
 }
@@ -331,6 +372,9 @@ pub(crate) fn of_broker(options: &Options, listening: String, advertised: String
         let source = if given.is_some() { Source::Broker } else { Source::Default };
         setting(name, kind.id(), given.unwrap_or_else(|| (*value).to_owned()), source)
     }));
+    all.extend(
+        limits(options).map(|(source, name, value)| setting(name, COUNT.id(), value, source)),
+    );
     // Topics have these where they have no settings of their own.
     let of_topics = options.topic_defaults.of_broker().into_iter();
     all.extend(of_topics.map(|(name, key, value, source)| Setting {

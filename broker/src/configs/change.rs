@@ -4,6 +4,7 @@
 
 use super::Defaults;
 use super::check::parts_of;
+use super::served::check_lags;
 use super::topic::{Key, Kind, find};
 use crate::error::{Refused, described};
 use loglane::SettingsChange;
@@ -69,34 +70,12 @@ pub(crate) fn change<'a>(
                  {VALUE_BYTES_MAX} bytes."
             ));
         }
-        let value = key.check(&value).or_else(refuse)?;
-        if key.name == "remote.storage.enable" && value == "true" {
-            return refuse(
-                "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with \
-                 remote log storage."
-                    .into(),
-            );
-        }
-        for_engine = for_engine.set(key.name, &value).map_err(described)?;
+        let value = key.served(&value).or_else(refuse)?;
+        for_engine = for_engine.set(key.name, &key.for_engine(&value)).map_err(described)?;
         after.insert(key.name, value);
     }
-    check_lags(defaults, &after)?;
+    check_lags(defaults, &after).or_else(refuse)?;
     Ok((for_engine, after))
-}
-
-/// Records cannot stay longer than compaction waits at most.
-fn check_lags(defaults: &Defaults, stored: &Stored) -> Result<(), Refused> {
-    let value = |name| {
-        let value = stored.get(name).cloned();
-        value.or_else(|| find(name).map(|key| defaults.value(key)))?.parse::<i64>().ok()
-    };
-    let (min, max) = (value("min.compaction.lag.ms"), value("max.compaction.lag.ms"));
-    match min.zip(max) {
-        Some((min, max)) if min > max => refuse(format!(
-            "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"
-        )),
-        _ => Ok(()),
-    }
 }
 
 impl Key {

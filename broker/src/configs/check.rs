@@ -7,6 +7,31 @@ use super::topic::{Key, Kind};
 use std::fmt::Display;
 
 impl Key {
+    /// As [`Key::check`], and it also refuses a value of Kafka that this broker cannot serve.
+    pub(super) fn served(&self, value: &str) -> Result<String, String> {
+        let value = self.check(value)?;
+        match self.name {
+            "remote.storage.enable" if value == "true" => Err(
+                "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.".into(),
+            ),
+            "max.decompressed.message.bytes" if value != self.default => {
+                Err(format!("{}={value} is not served: this broker has no such limit. Leave it out", self.name))
+            }
+            _ => Ok(value),
+        }
+    }
+
+    /// A checked value as the engine takes it. Below the engine's smallest sizes Kafka accepts no batch either, or rolls a segment for
+    /// each entry of its index.
+    pub(super) fn for_engine(&self, value: &str) -> String {
+        let min = match self.name {
+            "max.message.bytes" => 61,
+            "segment.index.bytes" => 24,
+            _ => return value.to_owned(),
+        };
+        value.parse::<i64>().map_or_else(|_| value.to_owned(), |bytes| bytes.max(min).to_string())
+    }
+
     /// The value as it is stored, or why it cannot be.
     pub(super) fn check(&self, value: &str) -> Result<String, String> {
         let trimmed = value.trim();
@@ -36,13 +61,13 @@ impl Key {
                 Ok(number) if min == i64::MIN => Ok(number.max(-1).to_string()),
                 Ok(number) => self.in_range(number, min, i64::MAX),
             },
-            Kind::Share => match trimmed.parse::<f64>() {
-                Ok(share) if (0.0..=1.0).contains(&share) => Ok(format!("{share:?}")),
-                Ok(share) if share < 0.0 => {
+            Kind::Share => match fraction(value) {
+                Some(share) if (0.0..=1.0).contains(&share) => Ok(format!("{share:?}")),
+                Some(share) if share < 0.0 => {
                     wrong(&format!("{share:?}"), "Value must be at least 0")
                 }
-                Ok(share) => wrong(&format!("{share:?}"), "Value must be no more than 1"),
-                Err(_) => wrong(&value, "Not a number of type DOUBLE"),
+                Some(share) => wrong(&format!("{share:?}"), "Value must be no more than 1"),
+                None => wrong(&value, "Not a number of type DOUBLE"),
             },
             Kind::Text => Ok(trimmed.to_owned()),
             Kind::OneOf(allowed) => one_of(allowed, trimmed),
@@ -54,12 +79,8 @@ impl Key {
                         parts.push(part);
                     }
                 }
-                match parts.is_empty() {
-                    // Kafka keeps such a topic for ever.
-                    true if self.name == "cleanup.policy" => wrong(
-                        &value,
-                        "this broker needs delete or compact; retention.ms=-1 keeps records",
-                    ),
+                // Without a policy a topic keeps all its records.
+                match parts.is_empty() && !self.name.ends_with("cleanup.policy") {
                     true => {
                         wrong(&value, &format!("at least one is needed of {}", allowed.join(", ")))
                     }
@@ -97,6 +118,13 @@ impl Key {
     }
 }
 
+/// A number as Java reads it, which may end with the letter of its type.
+pub(super) fn fraction(value: &str) -> Option<f64> {
+    let value = value.trim();
+    let number: f64 = value.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(value).parse().ok()?;
+    number.is_finite().then_some(number)
+}
+
 /// A host and its number, such as `localhost:100`. An address of IPv6 has colons of its own.
 pub(super) fn host_count(part: &str) -> Option<(&str, usize)> {
     let (host, count) = part.rsplit_once(':')?;
@@ -126,6 +154,7 @@ mod tests {
         let taken = [
             ("cleanup.policy", " compact , delete ", "compact,delete"),
             ("cleanup.policy", "compact,compact", "compact"),
+            ("cleanup.policy", "", ""),
             ("leader.replication.throttled.replicas", "0:1, 1:1", "0:1,1:1"),
             ("leader.replication.throttled.replicas", "*", "*"),
             ("min.cleanable.dirty.ratio", "1", "1.0"),

@@ -1,17 +1,43 @@
-//! What topics have that have no settings of their own: Kafka's defaults, or what the broker was started with.
+//! What topics have that have no settings of their own: a dynamic default, or else what the broker was started with, or else
+//! Kafka's default.
 
 #![forbid(unsafe_code)]
 
+use super::kafka::{self, Mode};
+use super::kept::{DELETING, Kept};
 use super::topic::{KEYS, Key, Kind};
-use super::{Source, Values};
+use super::{Checked, Source, Values};
+use loglane::Uuid;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The broker's settings that are defaults of topics, as they were given.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Defaults {
     given: BTreeMap<&'static str, String>,
-    /// What was changed in the broker's cluster, with where it was: the first that has a setting holds.
-    changed: Vec<(Source, BTreeMap<&'static str, String>)>,
+    /// The dynamic settings. The first level that has a setting holds.
+    changed: Vec<Level>,
+    /// Topics that keep their records, by their names.
+    kept: Arc<BTreeMap<String, Kept>>,
+    is_of_member: bool,
+    /// There was a dynamic time of retention since the start.
+    pub(super) had_retention: bool,
+    pub(super) is_paused: bool,
+}
+
+/// The dynamic settings of one broker, or of all.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Level {
+    source: Source,
+    values: BTreeMap<&'static str, String>,
+    /// Those that cannot be served, by the names that topics have for them: the broker's name, and the reason.
+    unserved: BTreeMap<&'static str, (&'static str, String)>,
+}
+
+impl Level {
+    fn has(&self, key: &Key) -> bool {
+        key.of_broker().iter().any(|(name, _)| self.values.contains_key(name))
+    }
 }
 
 /// A setting of the broker, and how many of the topic's units one of its own is.
@@ -21,6 +47,13 @@ const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
 impl Key {
+    /// The setting of topics that a setting of the broker is the default of.
+    fn of_default(name: &str) -> Option<(&'static Key, OfBroker)> {
+        KEYS.iter().find_map(|key| {
+            Some((key, key.of_broker().into_iter().find(|(known, _)| *known == name)?))
+        })
+    }
+
     /// The broker's settings behind it. The first that is given holds.
     fn of_broker(&self) -> Vec<OfBroker> {
         match self.name {
@@ -45,7 +78,7 @@ impl Key {
     fn of_units(&self, value: &str, unit: i64) -> String {
         match value.parse::<i64>() {
             // −1 is no limit in any unit.
-            Ok(number) if unit > 1 && number >= 0 => number.saturating_mul(unit).to_string(),
+            Ok(number) if unit > 1 => number.saturating_mul(unit).max(-1).to_string(),
             _ => value.to_owned(),
         }
     }
@@ -60,18 +93,15 @@ impl Defaults {
     /// Takes a setting of the broker, checked as the topic's. True if it changes what the broker does. `None` if it is no
     /// default of topics.
     pub(crate) fn set(&mut self, name: &str, value: &str) -> Option<Result<bool, String>> {
-        let found = KEYS.iter().find_map(|key| {
-            let known = key.of_broker().into_iter().find(|(of_broker, _)| *of_broker == name)?;
-            Some((key, known))
-        });
-        let (key, (name, unit)) = found?;
+        let (key, (name, unit)) = Key::of_default(name)?;
         let kind = match key.kind {
-            Kind::Long(min) if unit > 1 => Kind::Int(min.max(-1), i32::MAX.into()),
-            // Any negative number means that there is no limit.
-            Kind::Long(-1) => Kind::Long(i64::MIN),
+            // Any negative time of retention means that there is no limit.
+            Kind::Long(-1) if unit > 1 => Kind::Int(i32::MIN.into(), i32::MAX.into()),
+            Kind::Long(-1) if key.name == "retention.ms" => Kind::Long(i64::MIN),
+            Kind::Long(min) if unit > 1 => Kind::Int(min, i32::MAX.into()),
             kind => kind,
         };
-        let checked = Key { name, kind, ..*key }.check(value);
+        let checked = Key { name, kind, ..*key }.served(value);
         // A topic may say so for itself; here it would empty them all.
         if key.name == "retention.ms" && checked.as_deref() == Ok("0") {
             return Some(Err(format!("{name}=0 would delete all records; -1 keeps them for ever")));
@@ -82,16 +112,89 @@ impl Defaults {
         }))
     }
 
-    /// The same with what was changed in the broker's cluster. Values that this broker does not take are left out.
+    /// True for the name of a broker's setting that is a default of topics.
+    pub(crate) fn has(name: &str) -> bool {
+        Key::of_default(name).is_some()
+    }
+
+    /// The same with these dynamic settings, in place of those that it had.
     pub(crate) fn changed(&self, changes: [(Source, &Values); 2]) -> Defaults {
         let changed = changes.map(|(source, values)| {
-            let mut given = Defaults::default();
+            let (mut given, mut unserved) = (Defaults::default(), BTreeMap::new());
             for (name, value) in values {
-                given.set(name, value);
+                let Some((key, (name, _))) = Key::of_default(name) else { continue };
+                let set = match kafka::find(name).is_some_and(|known| known.mode == Mode::ReadOnly)
+                {
+                    true => Some(Err(format!("Kafka does not read {name} as a dynamic setting"))),
+                    false => given.set(name, value),
+                };
+                if let Some(Err(why)) = set {
+                    unserved.insert(key.name, (name, why));
+                }
             }
-            (source, given.given)
+            Level { source, values: given.given, unserved }
         });
-        Defaults { given: self.given.clone(), changed: changed.into() }
+        let had_retention = self.had_retention
+            || self.changed.iter().any(|level| level.values.contains_key("log.retention.ms"));
+        Defaults { changed: changed.into(), had_retention, ..self.clone() }
+    }
+
+    /// The same, with which topics delete and compact nothing.
+    pub(crate) fn paused(&self) -> Defaults {
+        Defaults { is_paused: true, ..self.clone() }
+    }
+
+    /// The dynamic setting that would hold for a key and cannot be served, with the reason.
+    pub(super) fn unserved(&self, key: &Key) -> Option<(&'static str, &str)> {
+        let mut levels = self.changed.iter();
+        let nearest =
+            levels.find(|level| level.unserved.contains_key(key.name) || level.has(key))?;
+        nearest
+            .unserved
+            .get(key.name)
+            .filter(|_| !nearest.has(key))
+            .map(|(name, why)| (*name, why.as_str()))
+    }
+
+    /// All such settings.
+    pub(super) fn all_unserved(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        KEYS.iter().filter_map(|key| self.unserved(key))
+    }
+
+    /// True if the file or a dynamic setting has a value for a key.
+    pub(super) fn is_given(&self, key: &Key) -> bool {
+        self.given_of(key).next().is_some()
+    }
+
+    /// Adds topics that keep their records. On a member a dynamic default holds for them all the same, as it did before.
+    pub(super) fn add_kept(
+        &mut self,
+        topics: impl Iterator<Item = (String, Kept)>,
+        is_member: bool,
+    ) {
+        self.is_of_member = is_member;
+        for (topic, kept) in topics {
+            Arc::make_mut(&mut self.kept).entry(topic).or_default().add(kept);
+        }
+    }
+
+    pub(super) fn topics_that_keep(&self) -> impl Iterator<Item = &str> {
+        self.kept.keys().map(String::as_str)
+    }
+
+    /// What holds for a topic in place of a default that would delete its records ([`Kept::in_place_of`]).
+    pub(super) fn kept_value(
+        &self,
+        topic: &str,
+        id: Option<Uuid>,
+        key: &Key,
+    ) -> Option<(String, bool)> {
+        let kept = self.kept.get(topic).filter(|_| !(self.is_of_member && self.is_changed(key)))?;
+        kept.in_place_of(id, key.name, &self.value(key))
+    }
+
+    fn is_changed(&self, key: &Key) -> bool {
+        self.changed.iter().any(|level| level.has(key))
     }
 
     /// What a topic has without a setting of its own.
@@ -103,7 +206,7 @@ impl Defaults {
     /// Where this value comes from, the nearest first.
     pub(super) fn synonyms(&self, key: &Key) -> Vec<(Source, &'static str, String)> {
         let names = key.of_broker();
-        let changed = self.changed.iter().map(|(source, values)| (*source, values));
+        let changed = self.changed.iter().map(|level| (level.source, &level.values));
         let given = changed.chain([(Source::Broker, &self.given)]).flat_map(|(source, values)| {
             let names = names.iter();
             names.filter_map(move |(name, _)| Some((source, *name, values.get(name)?.clone())))
@@ -128,29 +231,24 @@ impl Defaults {
     }
 
     fn held(&self, name: &str) -> Option<&String> {
-        let changed = self.changed.iter().find_map(|(_, values)| values.get(name));
+        let changed = self.changed.iter().find_map(|level| level.values.get(name));
         changed.or_else(|| self.given.get(name))
     }
 
     /// What was given, as settings of topics, for the engine.
     pub(crate) fn of_topics(&self) -> impl Iterator<Item = (&'static str, String)> {
-        let given = KEYS.iter().filter(|key| self.given_of(key).next().is_some());
-        given.map(|key| (key.name, self.value(key)))
+        let given = KEYS.iter().filter(|key| self.is_given(key));
+        given.map(|key| (key.name, key.for_engine(&self.value(key))))
     }
 
-    /// The settings that the engine has to store for a topic of a cluster: the topic's own, and the defaults that the engine does not know from its
-    /// start. The time of retention is always among them, since the engine deletes nothing from a topic without a stored limit.
-    pub(crate) fn to_store(&self, own: &Values) -> Values {
-        let is_changed = |key: &Key| {
-            let names = key.of_broker();
-            self.changed
-                .iter()
-                .any(|(_, values)| names.iter().any(|(name, _)| values.contains_key(name)))
-        };
-        let keys = KEYS
-            .iter()
-            .filter(|key| key.name == "retention.ms" || (is_changed(key) && !key.is_for_tools()));
-        keys.map(|key| (key.name.to_owned(), self.value(key))).chain(own.clone()).collect()
+    /// The settings that the engine has to store for a topic of a cluster: the topic's own, the dynamic defaults, and those defaults that
+    /// delete records, since the engine's own do not hold for a topic that Kafka has made.
+    pub(crate) fn to_store(&self, own: &Values) -> Checked {
+        Checked::of_own(self, own).inherit(self, |key| {
+            key.name == "retention.ms"
+                || DELETING.contains(&key.name) && self.is_given(key)
+                || self.is_changed(key) && !key.is_for_tools()
+        })
     }
 
     /// All of them as settings of the broker: by their first names as they hold, by the others as they were given.
@@ -159,8 +257,7 @@ impl Defaults {
         for key in KEYS {
             let mut names = key.of_broker().into_iter();
             let Some((first, _)) = names.next() else { continue };
-            let is_given = self.given_of(key).next().is_some();
-            let source = if is_given { Source::Broker } else { Source::Default };
+            let source = if self.is_given(key) { Source::Broker } else { Source::Default };
             all.push((first, key, self.value(key), source));
             let others = names.filter_map(|(name, _)| Some((name, self.given.get(name)?)));
             all.extend(others.map(|(name, value)| (name, key, value.clone(), Source::Broker)));
@@ -182,11 +279,15 @@ mod tests {
                 .collect::<Values>()
         };
         let (none, defaults) = (values(&[]), Defaults::default());
-        assert_eq!(defaults.to_store(&none), values(&[("retention.ms", "604800000")]));
+        let week = ("retention.ms", "604800000".to_owned());
+        assert_eq!(defaults.to_store(&none).inherited, [week].into());
         let of_all = values(&[("log.retention.ms", "-1"), ("log.cleanup.policy", "compact")]);
         let changed = defaults.changed([(Source::Broker, &none), (Source::Broker, &of_all)]);
         let stored = changed.to_store(&values(&[("cleanup.policy", "delete")]));
-        assert_eq!(stored, values(&[("retention.ms", "-1"), ("cleanup.policy", "delete")]));
+        assert_eq!(
+            [&stored.inherited["retention.ms"], &stored.own["cleanup.policy"]],
+            ["-1", "delete"]
+        );
     }
 
     fn defaults(given: &[(&str, &str)]) -> Defaults {
@@ -206,6 +307,7 @@ mod tests {
             (&[("log.retention.minutes", "3"), ("log.retention.ms", "4")], "4"),
             (&[("log.retention.hours", "-1")], "-1"),
             (&[("log.retention.ms", "-7")], "-1"),
+            (&[("log.retention.hours", "-7")], "-1"),
             (&[], "604800000"),
         ] {
             assert_eq!(defaults(given).value(retention), ms, "{given:?}");

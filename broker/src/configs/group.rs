@@ -4,7 +4,7 @@
 
 use super::share::{self, QueueRules};
 use super::topic::{Key, Kind};
-use super::{Change, Options, Setting, Source, StreamsRules, broker};
+use super::{Change, Options, Setting, Source, StreamsRules, broker, group_limits};
 use crate::error::Refused;
 use crate::store::Store;
 use loglane_protocol::ResponseError as Code;
@@ -79,6 +79,40 @@ const KEYS: [Key; 7] = [
     STREAMS_SESSION,
 ];
 
+const fn for_tools(
+    name: &'static str,
+    kind: Kind,
+    default: &'static str,
+    documentation: &'static str,
+) -> Key {
+    Key { name, kind, default, of_broker: "", documentation }
+}
+
+const AT_ONCE: &str =
+    "Stored for tools. The broker assigns partitions as soon as something has changed.";
+const OWN_THREADS: &str =
+    "Stored for tools. The broker chooses the thread that computes an assignment.";
+const NO_WARM_UP: &str = "Stored for tools. The broker assigns no warm-up tasks.";
+
+/// Settings of Kafka that tune how assignments are computed.
+#[rustfmt::skip]
+const FOR_TOOLS: &[Key] = &[
+    for_tools("consumer.assignment.interval.ms", SOME, "1000", AT_ONCE),
+    for_tools("consumer.assignor.offload.enable", Kind::Truth, "true", OWN_THREADS),
+    for_tools("share.assignment.interval.ms", SOME, "1000", AT_ONCE),
+    for_tools("share.assignor.offload.enable", Kind::Truth, "true", OWN_THREADS),
+    for_tools("streams.acceptable.recovery.lag", Kind::Long(0), "10000", NO_WARM_UP),
+    for_tools("streams.assignor.name", Kind::OneOf(&["sticky"]), "sticky", "Stored for tools. The broker has one assignor of tasks."),
+    for_tools("streams.assignor.offload.enable", Kind::Truth, "true", OWN_THREADS),
+    for_tools("streams.num.warmup.replicas", SOME, "2", NO_WARM_UP),
+    for_tools("streams.rack.aware.assignment.tags", Kind::Text, "", "Stored for tools. The broker does not place tasks by tags."),
+    for_tools("streams.task.offset.interval.ms", COUNT, "60000", NO_WARM_UP),
+];
+
+fn keys() -> impl Iterator<Item = &'static Key> {
+    KEYS.iter().chain(share::KEYS).chain(FOR_TOOLS)
+}
+
 /// What is set, by name.
 pub(crate) type Values = BTreeMap<String, String>;
 
@@ -113,24 +147,35 @@ impl OfGroups {
 
     /// How often members of a group are to be heard of, and after which silence they are given up.
     pub(crate) fn times(&self, options: &Options, group: &str) -> [Duration; 2] {
-        times_of(self.0.held().get(group), options)
+        self.with_own(options, group, |values| times_of(values, options))
     }
 
     /// What holds for a group of Kafka Streams.
     pub(crate) fn streams(&self, options: &Options, group: &str) -> StreamsRules {
-        streams_of(self.0.held().get(group), options)
+        self.with_own(options, group, |values| streams_of(values, options))
     }
 
     /// What holds for a share group.
     pub(crate) fn queue(&self, options: &Options, group: &str) -> QueueRules {
-        options.shares.of_group(self.0.held().get(group))
+        self.with_own(options, group, |values| options.shares.of_group(values))
+    }
+
+    /// Calls `then` with the settings that a group has of its own.
+    fn with_own<T>(
+        &self,
+        options: &Options,
+        group: &str,
+        then: impl FnOnce(Option<&Values>) -> T,
+    ) -> T {
+        let held = self.0.held();
+        then(held.get(group).map(|values| group_limits::within(options, values)).as_deref())
     }
 
     /// All settings of a group as they hold.
     pub(crate) fn describe(&self, options: &Options, group: &str) -> Vec<Setting> {
-        let held = self.0.held();
+        let held = self.with_own(options, group, |values| values.cloned());
         let setting = |key: &Key| {
-            let own = held.get(group).and_then(|values| values.get(key.name));
+            let own = held.as_ref().and_then(|values| values.get(key.name));
             let own = own.map(|value| (Source::Group, key.name, value.clone()));
             let of_broker = broker::own(options, key.of_broker).or(Some((
                 Source::Default,
@@ -148,7 +193,7 @@ impl OfGroups {
                 synonyms,
             }
         };
-        KEYS.iter().chain(share::KEYS).map(setting).collect()
+        keys().map(setting).collect()
     }
 
     /// Makes all changes of a group or none, or only checks them. With `is_whole` nothing else stays set.
@@ -162,7 +207,9 @@ impl OfGroups {
     ) -> Result<(), Refused> {
         let change = |all: &mut BTreeMap<String, Values>| {
             let mut values = all.remove(group).filter(|_| !is_whole).unwrap_or_default();
-            changes.iter().try_for_each(|(name, change)| apply(&mut values, name, *change))?;
+            changes
+                .iter()
+                .try_for_each(|(name, change)| apply(options, &mut values, name, *change))?;
             let [heartbeat, session] = times_of(Some(&values), options);
             if session <= heartbeat {
                 let why = format!("{} must be greater than {}", SESSION.name, HEARTBEAT.name);
@@ -197,10 +244,16 @@ impl OfGroups {
     }
 }
 
-fn apply(values: &mut Values, name: &str, change: Change<'_>) -> Result<(), Failed> {
-    let key = KEYS.iter().chain(share::KEYS).find(|key| key.name == name);
+fn apply(
+    options: &Options,
+    values: &mut Values,
+    name: &str,
+    change: Change<'_>,
+) -> Result<(), Failed> {
+    let key = keys().find(|key| key.name == name);
     match (key, change) {
         (Some(key), Change::Set(value)) => {
+            group_limits::check(options, name, value).map_err(Failed::refused)?;
             values.insert(name.to_owned(), key.check(value).map_err(Failed::refused)?);
         }
         (_, Change::Delete) => drop(values.remove(name)),

@@ -6,6 +6,12 @@
 //! | `check.rs` | whether a value is one that Kafka takes |
 //! | `change.rs` | what a request changes, as the engine takes it |
 //! | `defaults.rs` | what topics have without settings of their own |
+//! | `served.rs` | gives the engine a topic's settings as a whole, or pauses its cleanup |
+//! | `kept.rs` | topics that keep their records although a default says otherwise |
+//! | `kafka.rs` | every setting of Kafka's brokers: type, default, range |
+//! | `dynamic.rs` | whether a change of the settings of brokers is one that Kafka takes |
+//! | `changed.rs` | what tools and the log are told of dynamic settings |
+//! | `group_limits.rs` | the broker's limits for the settings of groups |
 //! | `group.rs` | settings of consumer groups |
 //! | `options.rs` | what the broker was started with |
 //! | `broker.rs` | the same by Kafka's names |
@@ -16,28 +22,42 @@
 
 mod broker;
 mod change;
+mod changed;
 mod check;
 mod defaults;
+mod dynamic;
 mod group;
+mod group_limits;
 mod group_rules;
+pub(crate) mod kafka;
+mod kept;
 mod membership;
 mod options;
+mod served;
 mod share;
 mod topic;
 
 pub use broker::settings;
 pub(crate) use broker::{of_broker, set, set_for};
 pub(crate) use change::{Change, Stored, change};
+pub(crate) use changed::{
+    add_changed, changed_setting, holds_after_a_start, holds_on_a_member, tell_of_unserved,
+};
 pub(crate) use defaults::Defaults;
+pub(crate) use dynamic::Dynamic;
 pub(crate) use group::{OfGroups, Values};
 pub(crate) use group_rules::{Assignor, MigrationPolicy, StreamsRules};
+pub(crate) use kept::{Remembered, Start};
 pub(crate) use membership::Membership;
 #[cfg(test)]
 pub(crate) use options::ConnectionLimits;
 pub use options::Options;
+pub(crate) use served::{
+    Checked, PAUSED_BY, bring_in_line, expect_settings, give_defaults, resume,
+};
 pub(crate) use share::{QueueRules, QueueStart};
 pub(crate) use topic::{
-    bring_in_line, by_kafkas_names, held, min_in_sync, of_clusters_topic, of_new_topic, of_topic,
+    by_kafkas_names, held, min_in_sync, of_clusters_topic, of_new_topic, of_topic,
 };
 
 /// A setting as it holds.

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::share::ShareRules;
-use super::{Assignor, Defaults, Membership, MigrationPolicy, StreamsRules};
+use super::{Assignor, Defaults, Membership, MigrationPolicy, StreamsRules, Values};
 use crate::{Listener, SecurityOptions};
 use loglane::io::Clock;
 use loglane::{EngineOptions, PartitionConfig};
@@ -107,6 +107,15 @@ pub struct Options {
     /// A start that waits for the controllers of an Apache Kafka cluster fails soon after this is set to true. Default `None`: it waits as
     /// long as `initial.broker.registration.timeout.ms` says.
     pub gives_up: Option<Arc<AtomicBool>>,
+    /// If true, the defaults of topics hold from now on for all topics of the directory, and may delete their records. Default false: a
+    /// topic keeps its records if an earlier version of Loglane did not apply a default to it, or if its settings in Kafka are not known.
+    pub applies_defaults: bool,
+    /// The settings are those of a node of Kafka that is a broker and a controller.
+    pub(crate) replaces_controller: bool,
+    /// The numbers and truth values that the settings state, by Kafka's names, whether they do something here or not.
+    pub(crate) stated: Values,
+    /// The largest number of members of a group of the consumer protocol (`group.consumer.max.size`).
+    pub(crate) group_consumer_members_max: usize,
     /// What the settings call the listeners, by their position in [`Options::listeners`].
     pub(crate) listener_names: Vec<String>,
     /// The Apache Kafka cluster that the broker joins. Default `None`: it is a cluster of its own.
@@ -168,6 +177,10 @@ impl Options {
             connections_of_hosts_max: Vec::new(),
             connections_idle_max: Duration::from_secs(10 * 60),
             gives_up: None,
+            applies_defaults: false,
+            replaces_controller: false,
+            stated: Values::new(),
+            group_consumer_members_max: usize::MAX,
             listener_names: Vec::new(),
             membership: None,
             limits_of_listeners: BTreeMap::new(),

@@ -1,9 +1,9 @@
-//! Every setting that a topic has in Kafka 4.3.1.
+//! Every setting that a topic has in Kafka 4.4.0.
 
 #![forbid(unsafe_code)]
 
-use super::{Change, Defaults, Setting, Source, Stored, Values, change};
-use loglane::Engine;
+use super::{Defaults, PAUSED_BY, Setting, Source, Stored, Values};
+use loglane::{Engine, Uuid};
 use std::collections::BTreeMap;
 
 /// What a setting's values are.
@@ -71,7 +71,7 @@ const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "prod
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[
     key("cleanup.policy", Kind::ListOf(&["compact", "delete"]), "delete", "log.cleanup.policy",
-        "What the broker does with old records: delete removes them, compact keeps the newest record of each key."),
+        "What the broker does with old records: delete removes them, compact keeps the newest record of each key. With an empty list all records stay."),
     key("compression.gzip.level", Kind::GzipLevel, "-1", "compression.gzip.level",
         "Stored for tools. The broker compresses with its own level."),
     key("compression.lz4.level", Kind::Int(1, 17), "9", "compression.lz4.level",
@@ -101,8 +101,9 @@ pub(super) const KEYS: &[Key] = &[
         "Stored for tools. There is no remote storage."),
     key("max.compaction.lag.ms", Kind::Long(1), NEVER, "log.cleaner.max.compaction.lag.ms",
         "The latest time after which a record is compacted."),
-    // A batch without records has 61 bytes.
-    key("max.message.bytes", Kind::Int(61, INT), "1048588", "message.max.bytes",
+    key("max.decompressed.message.bytes", Kind::Int(1, INT - 8), "2147483639", "max.decompressed.message.bytes",
+        "The broker has no such limit, and refuses any other value."),
+    key("max.message.bytes", Kind::Int(0, INT), "1048588", "message.max.bytes",
         "The largest batch of records that the broker accepts."),
     key("message.timestamp.after.max.ms", Kind::Long(0), "3600000", "log.message.timestamp.after.max.ms",
         "A record may be dated this much later than the broker's clock."),
@@ -118,6 +119,8 @@ pub(super) const KEYS: &[Key] = &[
         "Stored for tools. In a cluster of Apache Kafka acks=all needs so many replicas in sync."),
     key("preallocate", Kind::Truth, "false", "log.preallocate",
         "Stored for tools. The broker decides itself when it reserves space."),
+    key("remote.copy.lag.bytes", Kind::Long(-1), "-1", "log.remote.copy.lag.bytes", "Stored for tools. There is no remote storage."),
+    key("remote.copy.lag.ms", Kind::Long(-1), "0", "log.remote.copy.lag.ms", "Stored for tools. There is no remote storage."),
     key("remote.log.copy.disable", Kind::Truth, "false", "", "Stored for tools. There is no remote storage."),
     key("remote.log.delete.on.disable", Kind::Truth, "false", "",
         "Stored for tools. There is no remote storage."),
@@ -127,8 +130,7 @@ pub(super) const KEYS: &[Key] = &[
     key("retention.ms", Kind::Long(-1), "604800000", "", "The broker deletes records after this time. With -1 it keeps them for ever."),
     key("segment.bytes", Kind::Int(1 << 20, INT), "1073741824", "log.segment.bytes",
         "The largest segment file of a partition."),
-    // An index has room for two entries.
-    key("segment.index.bytes", Kind::Int(24, INT), "10485760", "log.index.size.max.bytes",
+    key("segment.index.bytes", Kind::Int(4, INT), "10485760", "log.index.size.max.bytes",
         "The largest index file of a segment."),
     key("segment.jitter.ms", Kind::Long(0), "0", "",
         "A segment may roll this much before segment.ms, so that they do not all roll together."),
@@ -150,7 +152,14 @@ pub(crate) fn of_topic(
     let stored = held(engine, topic)?;
     let now: BTreeMap<&str, String> = engine.topic_settings(topic)?.into_iter().collect();
     let setting = |key: &Key| key.setting(defaults, stored.get(key.name), key.of_engine(&now));
-    Ok(KEYS.iter().map(setting).collect())
+    let is_paused = now.get(PAUSED_BY).is_some_and(|by| by != "none");
+    Ok(with_kept(
+        KEYS.iter().map(setting).collect(),
+        defaults,
+        topic,
+        engine.topic_id(topic)?,
+        is_paused,
+    ))
 }
 
 /// What all settings of a topic will be that is made with these.
@@ -158,45 +167,48 @@ pub(crate) fn of_new_topic(defaults: &Defaults, stored: &Stored) -> Vec<Setting>
     KEYS.iter().map(|key| key.setting(defaults, stored.get(key.name), None)).collect()
 }
 
-/// All settings of a topic that another broker has, with those that it has of its own.
-pub(crate) fn of_clusters_topic(defaults: &Defaults, own: &Values) -> Vec<Setting> {
-    KEYS.iter().map(|key| key.setting(defaults, own.get(key.name), None)).collect()
+/// All settings of a topic of a cluster, with those that it has of its own.
+pub(crate) fn of_clusters_topic(
+    defaults: &Defaults,
+    topic: &str,
+    id: Option<Uuid>,
+    own: &Values,
+) -> Vec<Setting> {
+    let all = KEYS.iter().map(|key| key.setting(defaults, own.get(key.name), None)).collect();
+    with_kept(all, defaults, topic, id, !defaults.to_store(own).unserved.is_empty())
 }
 
 /// How many replicas of a topic have to be in sync (`min.insync.replicas`), with the settings that it has of its own.
 pub(crate) fn min_in_sync(defaults: &Defaults, own: &Values) -> usize {
     const NAME: &str = "min.insync.replicas";
     let default = || find(NAME).map(|key| defaults.value(key));
-    let value = own.get(NAME).cloned().or_else(default);
+    let value = own.get(NAME).and_then(|value| find(NAME)?.check(value).ok()).or_else(default);
     value.and_then(|value| value.parse().ok()).unwrap_or(1)
 }
 
-/// Gives a topic the settings that it has in the metadata of its cluster.
-///
-/// # Errors
-/// If the engine does not take them over.
-pub(crate) fn bring_in_line(
-    engine: &Engine,
+/// The settings that the engine has for a topic, stored or not, by Kafka's names.
+pub(super) fn holding(engine: &Engine, topic: &str) -> loglane::Result<Stored> {
+    let now = engine.topic_settings(topic)?.into_iter();
+    Ok(by_kafkas_names(&now.map(|(name, value)| (name.to_owned(), value)).collect()))
+}
+
+/// Puts in what holds for a topic in place of defaults that would delete its records.
+fn with_kept(
+    mut all: Vec<Setting>,
     defaults: &Defaults,
     topic: &str,
-    wanted: &Values,
-) -> loglane::Result<()> {
-    let stored = held(engine, topic)?;
-    let gone = stored.keys().filter(|name| !wanted.contains_key(**name));
-    let gone = gone.map(|name| (*name, Change::Delete));
-    let new = wanted.iter().filter(|(name, value)| stored.get(name.as_str()) != Some(value));
-    let new = new.map(|(name, value)| (name.as_str(), Change::Set(value)));
-    for (name, to) in gone.chain(new) {
-        // One that does not hold here must not keep the others back.
-        match change(defaults, &stored, [(name, to)]) {
-            Ok((change, _)) => engine.configure_topic(topic, &change)?,
-            Err((_, why)) => {
-                let why = why.unwrap_or_default();
-                tracing::warn!(topic, setting = name, why, "a setting of Kafka does not hold here");
-            }
+    id: Option<Uuid>,
+    is_paused: bool,
+) -> Vec<Setting> {
+    for setting in all.iter_mut().filter(|setting| setting.source != Source::Topic) {
+        let kept = find(setting.name).and_then(|key| defaults.kept_value(topic, id, key));
+        let none = (is_paused && setting.name.starts_with("retention.")).then(|| "-1".to_owned());
+        if let Some(value) = none.or(kept.map(|(value, _)| value)) {
+            (setting.value, setting.source, setting.synonyms) =
+                (Some(value), Source::Default, Vec::new());
         }
     }
-    Ok(())
+    all
 }
 
 /// The settings that are stored for a topic, by Kafka's names.
@@ -241,6 +253,7 @@ impl Key {
             name => values.get(name).or_else(|| values.get(name.replace('.', "_").as_str())),
         }?;
         Some(match (value.as_str(), self.kind) {
+            ("none", Kind::ListOf(_)) => String::new(),
             ("none", _) if self.name.starts_with("message.") => NEVER.to_owned(),
             ("none", _) => "-1".to_owned(),
             // As Java writes such numbers.

@@ -11,7 +11,7 @@ use super::Policies;
 use bytes::Bytes;
 use loglane::Uuid;
 use loglane::format::Batches;
-use loglane_protocol::messages::MetadataRecord;
+use loglane_protocol::messages::{BrokerId, MetadataRecord};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -47,6 +47,10 @@ pub(super) struct Cluster {
     pub(super) end: i64,
     pub(super) topics: BTreeMap<Uuid, String>,
     pub(super) policies: Policies,
+    /// The number of voters of its quorum; 0 if the log does not say it.
+    pub(super) voters: usize,
+    /// The brokers that have each partition.
+    replicas: BTreeMap<Uuid, BTreeMap<i32, Vec<BrokerId>>>,
 }
 
 impl Cluster {
@@ -87,16 +91,23 @@ impl Cluster {
                 continue;
             }
             self.end = batch.header().next_offset();
-            if batch.header().attributes.is_control() {
-                continue;
-            }
             let decoded = batch.decode().map_err(|fault| wrong(fault.to_string()))?;
             for record in decoded.records() {
-                let value = record.map_err(|fault| wrong(fault.to_string()))?.value;
-                self.apply(value.unwrap_or_default()).map_err(wrong)?;
+                let record = record.map_err(|fault| wrong(fault.to_string()))?;
+                let (key, value) =
+                    (record.key.unwrap_or_default(), record.value.unwrap_or_default());
+                match batch.header().attributes.is_control() {
+                    true => self.voters = voters_in(key, value).unwrap_or(self.voters),
+                    false => self.apply(value).map_err(wrong)?,
+                }
             }
         }
         Ok(())
+    }
+
+    /// The ids of the brokers that have replicas. An id may come more than once.
+    pub(super) fn brokers_with_replicas(&self) -> impl Iterator<Item = i32> {
+        self.replicas.values().flat_map(BTreeMap::values).flatten().map(|broker| broker.0)
     }
 
     pub(super) fn apply(&mut self, value: &[u8]) -> Result<(), String> {
@@ -110,7 +121,18 @@ impl Cluster {
             MetadataRecord::Topic(topic) => {
                 self.topics.insert(topic.topic_id, topic.name.to_string());
             }
+            MetadataRecord::Partition(partition) => {
+                let of_topic = self.replicas.entry(partition.topic_id).or_default();
+                of_topic.insert(partition.partition_id, partition.replicas.clone());
+            }
+            MetadataRecord::PartitionChange(change) => {
+                let of_topic = self.replicas.entry(change.topic_id).or_default();
+                of_topic.extend(
+                    change.replicas.clone().map(|replicas| (change.partition_id, replicas)),
+                );
+            }
             MetadataRecord::RemoveTopic(topic) => {
+                self.replicas.remove(&topic.topic_id);
                 if let Some(name) = self.topics.remove(&topic.topic_id) {
                     self.policies.topic_removed(&name);
                 }
@@ -119,4 +141,16 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// The number of voters that a control record lists. Its key is a version and a type, of two bytes each.
+fn voters_in(key: &[u8], value: &[u8]) -> Option<usize> {
+    // The list stands behind the version in a VotersRecord, and behind the version and the leader in a LeaderChangeMessage.
+    let position = match key {
+        [_, _, 0, 6] => 2,
+        [_, _, 0, 2] => 6,
+        _ => return None,
+    };
+    // A list begins with its length plus one.
+    usize::from(*value.get(position)?).checked_sub(1)
 }

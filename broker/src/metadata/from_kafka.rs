@@ -1,23 +1,29 @@
-//! Takes over what Apache Kafka has changed while it had the directory: settings of topics, users, rules and quotas.
+//! Takes over what Apache Kafka has changed while it had the directory: settings of topics and of the broker, users, rules and quotas.
+//!
+//! A directory that a single broker cannot serve as Kafka did is refused before anything in it is changed.
 
 #![forbid(unsafe_code)]
 
 use super::Policies;
 use super::cluster::{Cluster, files};
 use super::record::{OF_GROUP, OF_TOPIC};
-use crate::configs::{self, OfGroups};
+use crate::configs::{self, Checked, Defaults, OfGroups, Remembered, Start, Values};
 use crate::security::{Quotas, Users, rules_of};
 use crate::store::Store;
-use crate::{Error, Options};
-use loglane::Engine;
+use crate::{Error, Options, properties};
+use loglane::{Engine, SettingsChange};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::path::Path;
 
 /// Which metadata has been taken over.
 const FILE: &str = "loglane-kafka.json";
 /// Topics of the broker itself, whose settings are its own.
 const INTERNAL: &str = "__";
+/// Kafka has this topic as soon as it runs with tiered storage.
+const OF_TIERED_STORAGE: &str = "__remote_log_metadata-";
+const IS_TIERED: &str = "remote.storage.enable";
 
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 struct Taken {
@@ -26,19 +32,171 @@ struct Taken {
     files: BTreeMap<String, u64>,
 }
 
-/// Does nothing unless Kafka has run on the directory since it was last here.
-pub(crate) fn take_back(options: &Options, engine: &Engine, cluster_id: &str) -> Result<(), Error> {
-    let dir = &options.dir;
-    let metadata_dir = options.metadata_dir.as_ref().unwrap_or(dir);
-    let taken = Store::<Taken>::open(dir, FILE)?;
-    let now = Taken { cluster: cluster_id.to_owned(), files: files(metadata_dir)? };
-    if now.files.is_empty() || *taken.held() == now {
-        return Ok(());
+/// What a single broker finds of Kafka in its directory.
+pub(crate) struct Takeover {
+    files: BTreeMap<String, u64>,
+    /// `None` if Kafka's metadata has nothing new.
+    cluster: Option<Cluster>,
+    /// False if an earlier version of Loglane has taken this metadata over, which left some of it out.
+    is_new: bool,
+    /// The dynamic settings of the broker: its own, and those of all brokers.
+    changed: [Values; 2],
+}
+
+impl Takeover {
+    /// Reads the directory, and changes nothing in it.
+    ///
+    /// # Errors
+    /// [`Error::Cluster`] if records of the directory are in tiered storage, or if it belongs to a larger cluster.
+    pub(crate) fn read(options: &Options) -> Result<Takeover, Error> {
+        let (dir, metadata_dir) = (&options.dir, metadata_dir(options));
+        let (files, remembered) = (files(metadata_dir)?, Remembered::read(dir)?);
+        let is_new = Store::<Taken>::open(dir, FILE)?.held().files != files;
+        let cluster =
+            if is_new || !remembered.exists() { Cluster::read(metadata_dir)? } else { None };
+        let id = node_id(options)?;
+        match &cluster {
+            Some(cluster) if is_new => refuse_what_is_not_served(options, id, cluster)?,
+            None if !remembered.exists() => refuse_unknown_tiers(dir)?,
+            _ => {}
+        }
+        let changed = match &cluster {
+            Some(cluster) => {
+                let changed = cluster.policies.of_broker(id);
+                configs::tell_of_unserved(options, changed, configs::holds_after_a_start);
+                changed.map(|(_, values)| {
+                    let mut values = values.clone();
+                    values.retain(|name, _| configs::holds_after_a_start(name));
+                    values
+                })
+            }
+            None => [remembered.of_broker, remembered.of_all_brokers],
+        };
+        Ok(Takeover { files, cluster, is_new, changed })
     }
-    let Some(cluster) = Cluster::read(metadata_dir)? else { return Ok(()) };
-    let topics = settings(options, engine, &cluster)?;
-    let Policies { users, rules, quotas, .. } = cluster.policies.clone();
-    let of_groups = cluster.policies.settings_of(OF_GROUP);
+
+    /// Puts the dynamic settings into the options that are no defaults of topics. Kafka passes over a value that it cannot read.
+    pub(crate) fn change(&self, options: &mut Options) {
+        let all = self.changed.iter().rev().flatten();
+        for (name, value) in all.filter(|(name, _)| !Defaults::has(name)) {
+            if let Some(Err(why)) = configs::set(options, name, value) {
+                tracing::warn!(
+                    setting = name,
+                    why,
+                    "a dynamic setting of the broker does not hold"
+                );
+            }
+        }
+    }
+
+    /// Takes over what Kafka has changed since the broker was last here, and returns the defaults of topics.
+    pub(crate) fn apply(
+        self,
+        options: &Options,
+        engine: &Engine,
+        cluster_id: &str,
+    ) -> Result<Defaults, Error> {
+        let dir = &options.dir;
+        if files(metadata_dir(options))? != self.files {
+            return Err(Error::cluster(
+                "Apache Kafka has written its metadata while the broker started",
+                "stop Kafka, and start again",
+            ));
+        }
+        let mut start = Start::of(dir)?;
+        let remembered = start.remembered();
+        [remembered.of_broker, remembered.of_all_brokers] = self.changed;
+        let mut defaults = options.topic_defaults.changed(remembered.changed());
+        match &self.cluster {
+            Some(cluster) if self.is_new => {
+                start.taken_over = settings(engine, &defaults, cluster)?;
+                take_policies(dir, &cluster.policies, start.taken_over.len())?;
+            }
+            Some(cluster) => keep_what_kafka_kept(engine, cluster)?,
+            None => {}
+        }
+        start.finish(options, dir, engine, &mut defaults)?;
+        if self.cluster.is_some() && self.is_new {
+            Store::<Taken>::open(dir, FILE)?.change::<_, Error>(|all| {
+                *all = Taken { cluster: cluster_id.to_owned(), files: self.files };
+                Ok(())
+            })?;
+        }
+        Ok(defaults)
+    }
+}
+
+fn metadata_dir(options: &Options) -> &Path {
+    options.metadata_dir.as_ref().unwrap_or(&options.dir)
+}
+
+/// The id that Kafka had on this directory.
+fn node_id(options: &Options) -> io::Result<i32> {
+    let text = match std::fs::read(options.dir.join("meta.properties")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        read => read?,
+    };
+    let mut lines = properties::parse(&text).unwrap_or_default().into_iter();
+    let id = lines.find(|(name, _)| name == "node.id").and_then(|(_, id)| id.trim().parse().ok());
+    Ok(id.unwrap_or(options.node_id))
+}
+
+fn is_tiered(settings: &Values) -> bool {
+    settings.get(IS_TIERED).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+fn refuse_what_is_not_served(options: &Options, id: i32, cluster: &Cluster) -> Result<(), Error> {
+    let dir = options.dir.display();
+    if let Some((topic, _)) = cluster.policies.settings_of(OF_TOPIC).find(|(_, own)| is_tiered(own))
+    {
+        return Err(Error::cluster(
+            format!(
+                "the topic {topic} of {dir} has {IS_TIERED}=true, and Loglane cannot read records in tiered storage"
+            ),
+            "leave the directory to Apache Kafka, or switch tiered storage off for the topic there",
+        ));
+    }
+    let other = cluster.brokers_with_replicas().find(|broker| *broker != id);
+    let why = match other {
+        _ if cluster.voters > 1 => {
+            format!("{dir} belongs to a cluster whose quorum has {} voters", cluster.voters)
+        }
+        Some(other) => {
+            format!("{dir} belongs to a cluster in which broker {other} has replicas too")
+        }
+        None => return Ok(()),
+    };
+    if options.replaces_controller {
+        let help = "leave a node with process.roles=broker,controller to Apache Kafka, and start Loglane with process.roles=broker. If the \
+                    directory never goes back to that cluster, leave process.roles out";
+        return Err(Error::cluster(why, help));
+    }
+    tracing::warn!("{why}; what this broker acknowledges does not reach that cluster");
+    Ok(())
+}
+
+/// Without Kafka's metadata nobody knows which topics have records elsewhere.
+fn refuse_unknown_tiers(dir: &Path) -> Result<(), Error> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let names: Vec<String> =
+        entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    let has = |start: &str| names.iter().any(|name| name.starts_with(start));
+    // What Loglane has served so far stays served.
+    if has(OF_TIERED_STORAGE) && !has("loglane-settings") && !has(FILE) {
+        return Err(Error::cluster(
+            format!(
+                "Apache Kafka has used {} with tiered storage, and Loglane cannot read records in a remote store",
+                dir.display()
+            ),
+            "leave the directory to Apache Kafka, or name Kafka's metadata.log.dir, which says whether a topic is tiered",
+        ));
+    }
+    Ok(())
+}
+
+fn take_policies(dir: &Path, policies: &Policies, topics: usize) -> Result<(), Error> {
+    let Policies { users, rules, quotas, .. } = policies.clone();
+    let of_groups = policies.settings_of(OF_GROUP);
     let of_groups = of_groups.map(|(group, values)| (group.to_owned(), values.clone()));
     OfGroups::open(dir)?.replace(of_groups.collect())?;
     let counts = [users.len(), rules.len(), quotas.len()];
@@ -53,26 +211,55 @@ pub(crate) fn take_back(options: &Options, engine: &Engine, cluster_id: &str) ->
     Quotas::open(dir)?.change(|all| *all = quotas)?;
     let [users, rules, quotas] = counts;
     tracing::info!(topics, users, rules, quotas, "taken over from Apache Kafka's metadata");
-    taken.change::<_, Error>(|all| {
-        *all = now;
-        Ok(())
-    })
+    Ok(())
 }
 
-/// Gives topics the settings that they have in Kafka. How many there are.
-fn settings(options: &Options, engine: &Engine, cluster: &Cluster) -> Result<usize, Error> {
-    let (none, mut count) = (BTreeMap::new(), 0);
-    let of_topics: BTreeMap<_, _> = cluster.policies.settings_of(OF_TOPIC).collect();
-    let in_kafka: HashSet<&str> = cluster.topics.values().map(String::as_str).collect();
-    let known = engine.partition_names().into_iter().filter(|name| name.partition() == 0);
-    for name in known.filter(|name| !name.topic().starts_with(INTERNAL)) {
-        let topic = name.topic();
-        if !in_kafka.contains(topic) {
-            continue;
+/// The topics of the directory that Kafka's metadata has, with their settings there.
+fn topics_of<'c>(
+    engine: &Engine,
+    cluster: &'c Cluster,
+) -> loglane::Result<Vec<(&'c str, &'c Values)>> {
+    let mut found = Vec::new();
+    for (id, topic) in cluster.topics.iter().filter(|(_, name)| !name.starts_with(INTERNAL)) {
+        match engine.topic_id(topic) {
+            Ok(here) if here.is_none_or(|here| here == *id) => {
+                found.push((topic.as_str(), cluster.policies.of_topic(topic)))
+            }
+            Ok(_) | Err(loglane::Error::NotFound { .. }) => {}
+            Err(error) => return Err(error),
         }
-        let wanted = of_topics.get(topic).copied().unwrap_or(&none);
-        configs::bring_in_line(engine, &options.topic_defaults, topic, wanted)?;
-        count += 1;
     }
-    Ok(count)
+    Ok(found)
+}
+
+/// Gives topics the settings that they have in Kafka. Returns their names.
+fn settings(
+    engine: &Engine,
+    defaults: &Defaults,
+    cluster: &Cluster,
+) -> Result<BTreeSet<String>, Error> {
+    let topics = topics_of(engine, cluster)?;
+    configs::expect_settings(engine, topics.iter().map(|(topic, _)| *topic))?;
+    for (topic, own) in &topics {
+        Checked::of_own(defaults, own).store(engine, topic)?;
+    }
+    Ok(topics.into_iter().map(|(topic, _)| topic.to_owned()).collect())
+}
+
+/// An earlier version left out two settings that keep records. All others may have been changed since, and stay as they are.
+fn keep_what_kafka_kept(engine: &Engine, cluster: &Cluster) -> Result<(), Error> {
+    for (topic, own) in topics_of(engine, cluster)? {
+        let mut change = SettingsChange::new();
+        let has_none = own.get("cleanup.policy").is_some_and(|policy| policy.trim().is_empty());
+        if has_none && !configs::held(engine, topic)?.contains_key("cleanup.policy") {
+            change = change.set("cleanup.policy", "")?;
+        }
+        if is_tiered(own) {
+            change = change.set(configs::PAUSED_BY, IS_TIERED)?;
+        }
+        if !change.is_empty() {
+            engine.configure_topic(topic, &change)?;
+        }
+    }
+    Ok(())
 }

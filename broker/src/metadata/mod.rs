@@ -7,7 +7,7 @@
 //! | `policies.rs` | what such records come to |
 //! | `cluster.rs` | what the log of a stopped Kafka comes to |
 //! | `to_kafka.rs` | the records by which a new cluster knows a directory |
-//! | `from_kafka.rs` | takes over what Kafka has changed, at the first start after it |
+//! | `from_kafka.rs` | takes over what Kafka has changed, at the first start after it, or refuses the directory |
 
 #![forbid(unsafe_code)]
 
@@ -19,7 +19,7 @@ mod record;
 mod tests;
 mod to_kafka;
 
-pub(crate) use from_kafka::take_back;
+pub(crate) use from_kafka::Takeover;
 pub(crate) use policies::Policies;
 pub(crate) use record::{OF_BROKER, OF_TOPIC};
 pub use to_kafka::{

@@ -2,8 +2,10 @@
 
 #![forbid(unsafe_code)]
 
-use super::record::{OF_GROUP, OF_TOPIC, of_quota, of_rule, of_setting, of_user, written};
-use crate::configs::{self, OfGroups};
+use super::record::{
+    OF_BROKER, OF_GROUP, OF_TOPIC, of_quota, of_rule, of_setting, of_user, written,
+};
+use crate::configs::{self, OfGroups, Remembered};
 use crate::security::rules::Rule;
 use crate::security::{Quotas, Users, is_former_spelling, rules_of};
 use bytes::Bytes;
@@ -66,7 +68,7 @@ pub fn records_of_topic(
     std::iter::once(written(topic)).chain(partitions).chain(settings).collect()
 }
 
-/// Values of records for what a directory has beside topics: users, rules (ACLs), quotas, and settings of groups.
+/// Values of records for what a directory has beside topics: users, rules (ACLs), quotas, settings of groups, and dynamic settings of the broker.
 ///
 /// # Errors
 /// If one of their files cannot be read, or a text is longer than Kafka reads.
@@ -99,6 +101,12 @@ pub fn records_of_others(dir: &Path) -> io::Result<Vec<Vec<u8>>> {
         for (name, value) in values {
             records.push(written(of_setting(OF_GROUP, &group, &name, Some(&value)))?);
         }
+    }
+    // The new cluster has one broker, whatever its id is.
+    let Remembered { of_broker, of_all_brokers: mut changed, .. } = Remembered::read(dir)?;
+    changed.extend(of_broker);
+    for (name, value) in changed {
+        records.push(written(of_setting(OF_BROKER, "", &name, Some(&value)))?);
     }
     Ok(records)
 }

@@ -36,6 +36,8 @@ pub(super) struct Look {
     pub(super) lags: BTreeMap<(String, String), u64>,
     /// For each share group and topic, the records that are locked now, that were given again, and that were put aside.
     pub(super) queues: BTreeMap<(String, String), [u64; 3]>,
+    /// The topics that delete and compact nothing, with the settings that cannot be served.
+    pub(super) paused: BTreeMap<String, String>,
     pub(super) engine: EngineStat,
     /// How many events there were, by kind, and the latest.
     pub(super) events: BTreeMap<&'static str, u64>,
@@ -133,12 +135,19 @@ impl Watch {
             topics,
             lags: self.lags(),
             queues: broker.shares.counts(),
+            paused: self.paused(),
             engine: broker.engine.stat(),
             events: state.events.clone(),
             latest: state.latest_events.clone(),
             disk: disk.map(|disk| (disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize)),
             before: state.kept.front().cloned(),
         }
+    }
+
+    fn paused(&self) -> BTreeMap<String, String> {
+        let dirs = self.broker.member.iter().flat_map(|member| member.replicas.dirs.iter().skip(1));
+        let engines = dirs.map(|dir| &dir.engine).chain([&self.broker.engine]);
+        engines.flat_map(|engine| engine.paused_topics()).collect()
     }
 
     fn look_at(
@@ -230,6 +239,7 @@ impl Look {
             topics: self.topics.clone(),
             lags: BTreeMap::new(),
             queues: BTreeMap::new(),
+            paused: BTreeMap::new(),
             engine: self.engine,
             events: BTreeMap::new(),
             latest: VecDeque::new(),

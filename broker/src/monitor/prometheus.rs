@@ -87,6 +87,10 @@ const METRICS: &[Metric] = &[
         let topics = look.topics.iter();
         Each(topics.map(|(name, topic)| (vec![("topic", name.into())], topic.partitions.unsigned_abs().into())).collect())
     }),
+    metric("topic_cleanup_paused", None, Gauge, "1 for a topic that deletes and compacts nothing, with the settings that cannot be served", |look| {
+        Each(look.paused.iter().map(|(topic, by)| (vec![("topic", topic.into()), ("settings", label(by))], 1)).collect())
+    }),
+    metric("paused_topics", None, Gauge, "Topics that delete and compact nothing, because a setting cannot be served", |look| One(look.paused.len() as u64)),
     metric("share_locked_records", None, Gauge, "Records that workers of a share group have now, by topic", |look| queues(look, 0)),
     metric("share_redelivered_records", None, Counter, "Records that a share group has given again, by topic", |look| queues(look, 1)),
     metric("share_archived_records", None, Counter, "Records that a share group has put aside, by topic", |look| queues(look, 2)),
@@ -119,6 +123,11 @@ pub fn metrics() -> Vec<(String, &'static str, &'static str)> {
         (name, metric.kind.as_str(), metric.help)
     });
     metrics.collect()
+}
+
+/// Text from outside as the value of a label, in which a quote would end it.
+fn label(text: &str) -> Cow<'_, str> {
+    text.replace(['"', '\\'], "?").into()
 }
 
 fn name_of(code: i16) -> Cow<'static, str> {

@@ -5,6 +5,7 @@
 
 use super::Given;
 use super::listeners::{self, list, protocol};
+use super::roles::{self, Role};
 use crate::Options;
 use crate::configs::Membership;
 use crate::security::{Outgoing, of_one_listener};
@@ -46,7 +47,9 @@ const NAMES: &[&str] = &[
 pub(super) fn apply(given: &Given, options: &mut Options) -> Result<bool, String> {
     let text = |name| given.get(name).map_or("", String::as_str);
     let more_dirs: Vec<PathBuf> = listeners::dirs(given).skip(1).collect();
-    if !list(text("process.roles")).eq(["broker"]) {
+    let role = roles::of(given)?;
+    options.replaces_controller = role == Role::OwnController;
+    if role != Role::Member {
         let why = "log.dirs: a broker has one directory, unless it joins a cluster with process.roles=broker";
         return if more_dirs.is_empty() { Ok(false) } else { Err(why.to_owned()) };
     }
@@ -166,9 +169,9 @@ mod tests {
     #[test]
     fn only_a_broker_without_a_controller_joins_a_cluster() {
         let servers = ("controller.quorum.bootstrap.servers", "a:1, [::1]:2");
-        for roles in ["", "broker,controller", "controller"] {
-            assert!(applied(&[("process.roles", roles), servers]).unwrap().is_none());
-        }
+        assert!(applied(&[("process.roles", ""), servers]).unwrap().is_none());
+        assert!(applied(&[("process.roles", "broker,controller")]).unwrap().is_none());
+        assert!(applied(&[("process.roles", "broker,controller"), servers]).is_err());
         let member = applied(&[
             ("process.roles", "broker"),
             servers,

@@ -5,6 +5,7 @@
 //! | `text.rs` | the syntax of the file |
 //! | `names.rs` | all names that Kafka has, and the nearest one to a name that it has not |
 //! | `listeners.rs` | where the broker listens, and where clients connect to |
+//! | `roles.rs` | whether the broker can play the part that the settings give this node |
 //! | `membership.rs` | the Apache Kafka cluster that the broker joins |
 //!
 //! `configs/broker.rs` has the settings that do something here, `configs/defaults.rs` those that topics take over.
@@ -14,9 +15,9 @@
 mod listeners;
 mod membership;
 mod names;
+mod roles;
 mod text;
 
-pub(crate) use names::known_name;
 pub(crate) use text::parse;
 
 use crate::error::Error;
@@ -102,6 +103,7 @@ impl Properties {
     /// [`Error::Setting`] for a value that does not fit.
     pub fn apply(&self, options: &mut Options) -> Result<Told, Error> {
         self.check_providers()?;
+        self.check_tiers()?;
         let mut told = Told::default();
         let listeners = listeners::apply(&self.given, options).map_err(Error::Setting)?;
         let is_member = membership::apply(&self.given, options).map_err(Error::Setting)?;
@@ -109,6 +111,9 @@ impl Properties {
             listeners::NAMES.contains(&name) || (is_member && membership::reads(&self.given, name))
         };
         for (name, value) in &self.given {
+            if configs::kafka::find(name).is_some_and(|known| known.is_plain()) {
+                options.stated.insert(name.clone(), value.trim().to_owned());
+            }
             if is_done(name) {
                 continue;
             }
@@ -134,6 +139,23 @@ impl Properties {
         }
         told.without_host = listeners.without_host;
         Ok(told)
+    }
+
+    /// A leader without tiered storage would report its local start as the start of the log, and the next leader would delete all before it.
+    fn check_tiers(&self) -> Result<(), Error> {
+        const NAME: &str = "remote.log.storage.system.enable";
+        let checked = self
+            .given
+            .get(NAME)
+            .zip(configs::kafka::find(NAME))
+            .map(|(value, known)| known.check(value));
+        match checked.transpose().map_err(Error::Setting)?.as_deref() {
+            Some("true") => Err(Error::Setting(format!(
+                "{NAME}=true: Loglane has no tiered storage, and records in the remote store would be lost. Leave this node to Apache \
+                 Kafka, or switch tiered storage off for all topics and then for the brokers"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// A value that another program is to fill in must not be taken as it is: it may say who is let in.
@@ -224,6 +246,15 @@ log.retention.check.interval.ms=300000
         let (_, told) = applied("confluent.metrics.reporter.topic.replicas=1").unwrap();
         assert_eq!(told.unknown, ["confluent.metrics.reporter.topic.replicas"]);
         assert!(Properties::default().set("confluent.metrics", "1").is_err(), "nobody types that");
+    }
+
+    #[test]
+    fn a_node_with_tiered_storage_is_refused() {
+        for value in ["true", "TRUE ", "\"true\""] {
+            let why = applied(&format!("remote.log.storage.system.enable={value}")).unwrap_err();
+            assert!(why.contains("remote.log.storage.system.enable"), "{why}");
+        }
+        assert!(applied("remote.log.storage.system.enable=false").is_ok());
     }
 
     #[test]

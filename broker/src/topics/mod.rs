@@ -4,6 +4,7 @@
 
 mod opening;
 
+use crate::configs::{Defaults, Source, Values, give_defaults};
 use crate::error::code_of;
 use crate::internal::is_internal;
 use crate::pool::Pool;
@@ -44,6 +45,8 @@ impl TopicKey<'_> {
 pub(crate) struct Topics {
     engine: Arc<Engine>,
     known: RwLock<Known>,
+    /// What the topics of a single broker have without settings of their own. It is locked while the engine is told.
+    defaults: RwLock<Arc<Defaults>>,
     /// Names of topics that are being made, deleted or given more partitions.
     changing: Mutex<BTreeSet<String>>,
     /// How often a topic was made, changed or deleted.
@@ -65,13 +68,19 @@ struct Known {
 }
 
 impl Topics {
-    pub(crate) fn new(engine: &Arc<Engine>, disk: &Arc<Pool>) -> loglane::Result<Topics> {
-        let topics = Topics { are_of_cluster: false, ..Topics::of_cluster(engine, disk) };
+    pub(crate) fn new(
+        engine: &Arc<Engine>,
+        disk: &Arc<Pool>,
+        defaults: Defaults,
+    ) -> loglane::Result<Topics> {
+        let defaults = RwLock::new(Arc::new(defaults));
+        let topics = Topics { are_of_cluster: false, defaults, ..Topics::of_cluster(engine, disk) };
         let mut counts: BTreeMap<String, u32> = BTreeMap::new();
         for name in topics.engine.partition_names() {
             let count = counts.entry(name.topic().to_owned()).or_default();
             *count = (*count).max(name.partition() + 1);
         }
+        give_defaults(engine, &topics.defaults(), counts.keys().map(String::as_str))?;
         for (name, count) in counts {
             topics.add(&name, count)?;
         }
@@ -83,7 +92,8 @@ impl Topics {
         let (engine, disk) = (Arc::clone(engine), Arc::clone(disk));
         let (known, changing) = (RwLock::default(), Mutex::default());
         let (version, openings) = (AtomicU64::new(0), Openings::default());
-        Topics { engine, known, changing, version, disk, openings, are_of_cluster: true }
+        let defaults = RwLock::default();
+        Topics { engine, known, defaults, changing, version, disk, openings, are_of_cluster: true }
     }
 
     /// Makes a topic and its partitions. An event loop must not call this, since many partitions take a while.
@@ -95,7 +105,30 @@ impl Topics {
     ) -> loglane::Result<Arc<Topic>> {
         let _change = self.change(name)?;
         self.engine.create_topic_with(name, count, settings)?;
+        let defaults = self.defaults.read();
+        give_defaults(&self.engine, &defaults, [name])?;
         self.add(name, count)
+    }
+
+    /// What the topics of a single broker have without settings of their own.
+    pub(crate) fn defaults(&self) -> Arc<Defaults> {
+        Arc::clone(&self.defaults.read())
+    }
+
+    /// Makes these dynamic defaults hold for all topics.
+    pub(crate) fn change_defaults(&self, changed: [(Source, &Values); 2]) -> loglane::Result<()> {
+        let mut defaults = self.defaults.write();
+        *defaults = Arc::new(defaults.changed(changed));
+        give_defaults(&self.engine, &defaults, self.all().iter().map(|topic| topic.name.as_str()))
+    }
+
+    /// Changes the settings that a topic has of its own.
+    pub(crate) fn configure(&self, name: &str, change: &SettingsChange) -> loglane::Result<()> {
+        let defaults = self.defaults.read();
+        // The topic may come to inherit a default that cannot be served, so nothing is deleted in between.
+        give_defaults(&self.engine, &defaults.paused(), [name])?;
+        let configured = self.engine.configure_topic(name, change);
+        give_defaults(&self.engine, &defaults, [name]).and(configured)
     }
 
     /// Gives a topic more partitions, so that it has `count` in total. It gets all of them or none.

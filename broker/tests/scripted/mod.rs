@@ -100,6 +100,9 @@ impl Controller {
                 ApiKey::Fetch => {
                     self.fetch(&Message::decode(from, version).unwrap()).encode(to, version)
                 }
+                ApiKey::Envelope => {
+                    self.state().alter(Message::decode(from, version).unwrap()).encode(to, version)
+                }
                 ApiKey::BrokerRegistration => self
                     .state()
                     .register(&Message::decode(from, version).unwrap())
@@ -165,6 +168,28 @@ impl State {
         self.add(partition.with_leader_epoch(0).with_partition_epoch(0));
     }
 
+    /// Stores forwarded settings without a check, as Kafka's controllers do with those of brokers.
+    fn alter(&mut self, envelope: EnvelopeRequest) -> EnvelopeResponse {
+        let mut data = envelope.request_data;
+        let header = RequestHeader::decode(&mut data, 2).unwrap();
+        let mut response = IncrementalAlterConfigsResponse::default();
+        for resource in IncrementalAlterConfigsRequest::decode(&mut data, 1).unwrap().resources {
+            let (kind, name) = (resource.resource_type, resource.resource_name);
+            for config in resource.configs {
+                let record = ConfigRecord::default()
+                    .with_resource_type(kind)
+                    .with_resource_name(name.clone());
+                self.add(record.with_name(config.name).with_value(config.value));
+            }
+            let done = incremental_alter_configs_response::AlterConfigsResourceResponse::default();
+            response.responses.push(done.with_resource_type(kind).with_resource_name(name));
+        }
+        let mut data =
+            BytesMut::from(&[&header.correlation_id.to_be_bytes()[..], &[0]].concat()[..]);
+        response.encode(&mut data, 1).unwrap();
+        EnvelopeResponse::default().with_response_data(Some(data.freeze()))
+    }
+
     fn register(&mut self, request: &BrokerRegistrationRequest) -> BrokerRegistrationResponse {
         let listener = &request.listeners[0];
         (self.port, self.broker_epoch) = (Some(listener.port), self.log.len().try_into().unwrap());
@@ -198,7 +223,12 @@ impl State {
 }
 
 fn versions() -> ApiVersionsResponse {
-    let apis = [(ApiKey::Fetch, 18), (ApiKey::BrokerRegistration, 4), (ApiKey::BrokerHeartbeat, 2)];
+    let apis = [
+        (ApiKey::Fetch, 18),
+        (ApiKey::BrokerRegistration, 4),
+        (ApiKey::BrokerHeartbeat, 2),
+        (ApiKey::Envelope, 0),
+    ];
     let api = |(key, max)| ApiVersion::default().with_api_key(key as i16).with_max_version(max);
     ApiVersionsResponse::default().with_api_keys(apis.map(api).into())
 }

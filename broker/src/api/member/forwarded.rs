@@ -35,7 +35,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A request that a controller answers.
-trait Forwarded: loglane_protocol::Request {
+pub(super) trait Forwarded: loglane_protocol::Request {
     /// The response with an error for each thing that was asked for.
     fn refused(self, code: i16) -> Self::Response;
 }
@@ -44,7 +44,7 @@ const fn forwarded<R: Forwarded>(key: ApiKey) -> Api {
     Api::new::<R>(key, forward::<R>)
 }
 
-fn forward<R: Forwarded>(
+pub(super) fn forward<R: Forwarded>(
     broker: &Arc<Broker>,
     request: Request,
     answer: Answer,
@@ -65,7 +65,6 @@ fn forward<R: Forwarded>(
 pub(super) const APIS: &[Api] = &[
     forwarded::<AddRaftVoterRequest>(ApiKey::AddRaftVoter),
     forwarded::<AlterClientQuotasRequest>(ApiKey::AlterClientQuotas),
-    forwarded::<AlterConfigsRequest>(ApiKey::AlterConfigs),
     forwarded::<AlterPartitionReassignmentsRequest>(ApiKey::AlterPartitionReassignments),
     forwarded::<AlterUserScramCredentialsRequest>(ApiKey::AlterUserScramCredentials),
     forwarded::<CreateAclsRequest>(ApiKey::CreateAcls),
@@ -75,7 +74,6 @@ pub(super) const APIS: &[Api] = &[
     forwarded::<DeleteTopicsRequest>(ApiKey::DeleteTopics),
     forwarded::<DescribeQuorumRequest>(ApiKey::DescribeQuorum),
     forwarded::<ElectLeadersRequest>(ApiKey::ElectLeaders),
-    forwarded::<IncrementalAlterConfigsRequest>(ApiKey::IncrementalAlterConfigs),
     forwarded::<ListPartitionReassignmentsRequest>(ApiKey::ListPartitionReassignments),
     forwarded::<RemoveRaftVoterRequest>(ApiKey::RemoveRaftVoter),
     forwarded::<UnregisterBrokerRequest>(ApiKey::UnregisterBroker),
@@ -83,7 +81,7 @@ pub(super) const APIS: &[Api] = &[
 ];
 
 pub(super) fn is_forwarded(key: ApiKey) -> bool {
-    APIS.iter().any(|api| api.key == key)
+    APIS.iter().chain(super::altering::APIS).any(|api| api.key == key)
 }
 
 /// Requests whose response has one error for all of it.

@@ -7,6 +7,7 @@
 //! | `coordinators.rs` | which broker looks after a group or a transactional id |
 //! | `creation.rs` | topics that clients create by asking for them |
 //! | `configs.rs` | settings |
+//! | `altering.rs` | changes of settings, which are checked before a controller gets them |
 //! | `logs.rs` | where logs begin and end, their producers and their sizes |
 //! | `versions.rs` | which versions and features there are |
 //! | `forwarded.rs` | requests that a controller answers |
@@ -15,6 +16,7 @@
 
 #![forbid(unsafe_code)]
 
+mod altering;
 mod configs;
 mod coordinators;
 mod creation;
@@ -33,6 +35,7 @@ use loglane_protocol::ResponseError as Code;
 use std::sync::Arc;
 
 pub(super) const APIS: &[&[Api]] = &[
+    altering::APIS,
     configs::APIS,
     coordinators::APIS,
     fetch::OF_MEMBERS,

@@ -50,7 +50,7 @@ pub(in crate::groups) fn with_around<T>(
         now: context.now(),
         session_timeout_ms: millis(session_timeout).into(),
         heartbeat_interval_ms: millis(heartbeat_interval),
-        members_max: options.group_members_max,
+        members_max: options.group_members_max.min(options.group_consumer_members_max),
         assignors: &options.group_assignors,
         topics_version: context.topics.version(),
         topic: &topic_in(&context.topics),

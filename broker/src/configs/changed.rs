@@ -1,0 +1,97 @@
+//! The dynamic settings of a broker: what tools are told of them, and what the log says of those that do not hold.
+
+#![forbid(unsafe_code)]
+
+use super::{Defaults, Options, Setting, Source, Values, broker, kafka};
+
+/// True for a dynamic setting that a single broker applies when it starts.
+pub(crate) fn holds_after_a_start(name: &str) -> bool {
+    let is_dynamic = kafka::find(name).is_some_and(|known| known.mode != kafka::Mode::ReadOnly);
+    Defaults::has(name) || is_dynamic && broker::has(name)
+}
+
+/// True for a dynamic setting that a member applies while it runs, or that concerns its controllers alone.
+pub(crate) fn holds_on_a_member(name: &str) -> bool {
+    Defaults::has(name) || name.ends_with(".replication.throttled.rate")
+}
+
+/// Writes to the log which dynamic settings do not hold. Values are left out, since some are secret.
+pub(crate) fn tell_of_unserved(
+    options: &Options,
+    changed: [(Source, &Values); 2],
+    holds: fn(&str) -> bool,
+) {
+    let names = changed.iter().flat_map(|(_, values)| values.keys());
+    let names: Vec<&str> = names.map(String::as_str).filter(|name| !holds(name)).collect();
+    if !names.is_empty() {
+        tracing::warn!(
+            settings = names.join(","),
+            "these dynamic settings have no effect on this broker; it goes by its file"
+        );
+    }
+    for (setting, why) in options.topic_defaults.changed(changed).all_unserved() {
+        tracing::warn!(
+            setting,
+            why,
+            "a dynamic default of topics cannot be served; change or delete it with kafka-configs.sh"
+        );
+    }
+}
+
+/// Adds dynamic settings to those of the broker.
+pub(crate) fn add_changed(all: &mut Vec<Setting>, source: Source, values: &Values) {
+    for (name, value) in values {
+        let Some(name) = kafka::find(name).map(|known| known.name) else { continue };
+        let value = (!is_secret(name)).then(|| value.clone());
+        match all.iter_mut().find(|setting| setting.name == name) {
+            Some(setting) => {
+                let synonym = value.clone().map(|value| (source, name, value));
+                setting.synonyms.splice(0..0, synonym);
+                (setting.value, setting.source, setting.is_read_only) = (value, source, false);
+            }
+            None => all.push(changed_setting(name, source, value)),
+        }
+    }
+}
+
+/// A setting that has no value but the one that somebody has set.
+pub(crate) fn changed_setting(
+    name: &'static str,
+    source: Source,
+    value: Option<String>,
+) -> Setting {
+    Setting {
+        name,
+        type_id: 0,
+        source,
+        is_read_only: false,
+        documentation: "",
+        synonyms: value.clone().map(|value| (source, name, value)).into_iter().collect(),
+        value,
+    }
+}
+
+/// Passwords and keys are told to nobody.
+fn is_secret(name: &str) -> bool {
+    ["password", "secret", "jaas", "keystore", "truststore"].iter().any(|word| name.contains(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_changed_wins_and_secrets_are_not_told() {
+        let mut all = vec![changed_setting("num.partitions", Source::Default, Some("1".into()))];
+        let values = [("num.partitions", "3"), ("ssl.key.password", "x"), ("own.plugin", "1")];
+        let values = values.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        add_changed(&mut all, Source::ChangedForAll, &values.into());
+        let told = all.iter().map(|setting| (setting.name, setting.value.as_deref()));
+        assert_eq!(
+            told.collect::<Vec<_>>(),
+            [("num.partitions", Some("3")), ("ssl.key.password", None)]
+        );
+        assert_eq!((all[0].source, all[0].synonyms.len()), (Source::ChangedForAll, 2));
+        assert_eq!(all[1].synonyms, []);
+    }
+}

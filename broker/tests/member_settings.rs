@@ -1,0 +1,61 @@
+//! A member checks changes of settings before its controller gets them. The controller is scripted, and stores whatever it gets.
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a test that meets the unexpected should panic"
+)]
+
+mod client;
+#[allow(dead_code, reason = "each test file uses a part of it")]
+mod scripted;
+#[path = "client/settings.rs"]
+mod settings;
+
+use client::{Client, text, until};
+use loglane::Uuid;
+use loglane_broker::Server;
+use loglane_protocol::ResponseError as Code;
+use loglane_protocol::messages::IncrementalAlterConfigsRequest;
+use loglane_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use scripted::Controller;
+use settings::{BROKER, TOPIC};
+
+#[test]
+fn only_the_resources_that_pass_the_check_reach_the_controller() {
+    let (dir, controller) = (tempfile::tempdir().unwrap(), Controller::start());
+    controller.state().add_topic("t", Uuid::from_u128(201));
+    let server = Server::start(controller.options(dir.path())).unwrap();
+    let mut client = Client::new(&server);
+    let invalid = Code::InvalidRequest.code();
+    assert_eq!(client.alter(BROKER, "", &[("log.retention.ms", Some("-1"))]), 0);
+    assert_eq!(client.alter(BROKER, "", &[("log.retention.ms", Some("365d"))]), invalid);
+
+    let resources = [
+        (BROKER, "", "min.insync.replicas", "two"),
+        (TOPIC, "t", "segment.ms", "77"),
+        (BROKER, "2", "min.insync.replicas", "2"),
+    ];
+    let resources = resources.map(|(kind, name, setting, value)| {
+        let config =
+            AlterableConfig::default().with_name(text(setting)).with_value(Some(text(value)));
+        AlterConfigsResource::default()
+            .with_resource_type(kind)
+            .with_resource_name(text(name))
+            .with_configs(vec![config])
+    });
+    let request = IncrementalAlterConfigsRequest::default().with_resources(resources.into());
+    let codes: Vec<i16> =
+        client.call(&request, 1).responses.iter().map(|one| one.error_code).collect();
+    assert_eq!(codes, [invalid, 0, invalid]);
+
+    let mut told =
+        |kind, name, setting| client.setting(kind, name, setting).value.unwrap().to_string();
+    until("the last change has come back", || told(TOPIC, "t", "segment.ms") == "77");
+    assert_eq!(
+        [told(BROKER, "1", "log.retention.ms"), told(BROKER, "1", "min.insync.replicas")],
+        ["-1", "1"]
+    );
+    server.stop().unwrap();
+}
