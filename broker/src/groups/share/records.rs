@@ -72,6 +72,7 @@ impl Recorded for ShareGroup {
     }
 
     fn go_on_from(&mut self, before: ShareGroup) {
+        self.asked_ms = before.asked_ms;
         for (id, before) in before.members {
             self.members.entry(id).and_modify(|member| member.expires_ms = before.expires_ms);
         }

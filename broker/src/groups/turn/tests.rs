@@ -68,7 +68,10 @@ impl World {
     }
 
     fn refuse(&self, why: Option<NotStored>) {
-        self.run(move |turn, done| done.send(turn.refuse_appends(why)).unwrap());
+        self.run(move |turn, done| {
+            turn.refuse_appends(why);
+            done.send(()).unwrap();
+        });
     }
 
     /// Sends a heartbeat of a member whose rack has a name of this length, and returns the member's epoch.
@@ -121,7 +124,10 @@ impl World {
     /// Removes the members that are late after this time.
     fn pass(&self, seconds: u64) {
         self.clock.pass(Duration::from_secs(seconds));
-        self.run(|turn, done| done.send(Shard::alarm(turn)).unwrap());
+        self.run(|turn, done| {
+            Shard::alarm(turn);
+            done.send(()).unwrap();
+        });
     }
 
     /// Waits for the log, and checks that it has the same group as the memory. Returns the state of the group, if there is one.
@@ -183,7 +189,8 @@ fn a_group_that_is_larger_than_a_batch_outlives_a_full_disk_and_the_end_of_all_s
         let join = |number: i32| world.beat(&format!("member-{number}"), 0, 200).unwrap();
         (0..30).for_each(|number| _ = join(number));
         world.refuse(Some(NotStored::DiskIsFull));
-        let epoch = (30..60).map(join).last().unwrap();
+        (30..59).for_each(|number| _ = join(number));
+        let epoch = join(59);
         assert_eq!(world.beat("member-59", epoch, 200), Ok(epoch));
         world.refuse(None);
         join(60);
