@@ -54,8 +54,8 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// `None` if no Kafka has run on the directory.
-    pub(super) fn read(metadata_dir: &Path) -> io::Result<Option<Cluster>> {
+    /// Reads the latest snapshot, and the log behind it. A directory that was only formatted may have a snapshot that names the voters.
+    pub(super) fn read(metadata_dir: &Path) -> io::Result<Cluster> {
         let (mut snapshot, mut logs) = (None, Vec::new());
         // In the order of their names, which begin with an offset of 20 digits.
         for name in files(metadata_dir)?.into_keys() {
@@ -76,7 +76,12 @@ impl Cluster {
         for log in logs {
             cluster.add(&log, cluster.end)?;
         }
-        Ok((cluster.end > 0).then_some(cluster))
+        Ok(cluster)
+    }
+
+    /// False if no Kafka has run on the directory.
+    pub(super) fn has_run(&self) -> bool {
+        self.end > 0
     }
 
     /// Takes the records of a file from an offset on.

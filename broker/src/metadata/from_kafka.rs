@@ -53,12 +53,14 @@ impl Takeover {
         let (files, remembered) = (files(metadata_dir)?, Remembered::read(dir)?);
         let is_new = Store::<Taken>::open(dir, FILE)?.held().files != files;
         let cluster =
-            if is_new || !remembered.exists() { Cluster::read(metadata_dir)? } else { None };
+            (is_new || !remembered.exists()).then(|| Cluster::read(metadata_dir)).transpose()?;
         let id = node_id(options)?;
-        match &cluster {
-            Some(cluster) if is_new => refuse_what_is_not_served(options, id, cluster)?,
-            None if !remembered.exists() => refuse_unknown_tiers(dir)?,
-            _ => {}
+        if let Some(cluster) = cluster.as_ref().filter(|_| is_new) {
+            refuse_what_is_not_served(options, id, cluster)?;
+        }
+        let cluster = cluster.filter(Cluster::has_run);
+        if cluster.is_none() && !remembered.exists() {
+            refuse_unknown_tiers(dir)?;
         }
         let changed = match &cluster {
             Some(cluster) => {

@@ -4,12 +4,12 @@
 
 use super::cluster::Cluster;
 use super::record::{OF_GROUP, OF_TOPIC, of_quota, of_rule, of_setting, of_user, written};
-use super::{AdoptedPartition, KafkaNode, Policies, is_adopted, records_of_topic};
-use crate::SecurityOptions;
+use super::{AdoptedPartition, KafkaNode, Policies, Takeover, is_adopted, records_of_topic};
 use crate::configs::OfGroups;
 use crate::security::rules::Rule;
 use crate::security::{Access, Credential, Entity, Mechanism, Operation, Principal, Security};
 use crate::threads::Threads;
+use crate::{Options, SecurityOptions};
 use loglane::Uuid;
 use loglane::format::{BatchBuilder, Codec, stamp};
 use loglane_protocol::messages::{
@@ -111,10 +111,10 @@ fn records_are_those_of_kafka() {
 #[test]
 fn a_log_goes_on_where_its_last_snapshot_ends() {
     let dir = tempfile::tempdir().unwrap();
-    assert!(Cluster::read(dir.path()).unwrap().is_none(), "no Kafka was here");
+    assert!(!Cluster::read(dir.path()).unwrap().has_run(), "no Kafka was here");
     let log = dir.path().join("__cluster_metadata-0");
     std::fs::create_dir(&log).unwrap();
-    assert!(Cluster::read(dir.path()).unwrap().is_none(), "it was formatted, and never ran");
+    assert!(!Cluster::read(dir.path()).unwrap().has_run(), "it was formatted, and never ran");
     let (orders, old) = (Uuid::from_bytes([7; 16]), Uuid::from_bytes([8; 16]));
     let before = [
         topic("orders", orders),
@@ -149,7 +149,7 @@ fn a_log_goes_on_where_its_last_snapshot_ends() {
         without(quota("consumer_byte_rate", 1.0)),
     ];
     write(&log.join("00000000000000000099.log"), 99, &after);
-    let cluster = Cluster::read(dir.path()).unwrap().unwrap();
+    let cluster = Cluster::read(dir.path()).unwrap();
     assert_eq!(cluster.end, 108);
     assert_eq!(cluster.topics, BTreeMap::from([(orders, text("orders"))]));
     let settings = BTreeMap::from([(text("retention.ms"), text("2"))]);
@@ -207,4 +207,19 @@ fn records_that_are_not_known_are_passed_by_if_they_are_about_something_else() {
     {
         assert_eq!(cluster.apply(value).is_ok(), is_passed_by, "{value:?}");
     }
+}
+
+/// The snapshot is what `kafka-storage.sh format --initial-controllers` of Kafka 4.4.0 writes for three nodes.
+#[test]
+fn a_directory_that_was_formatted_for_three_voters_is_refused_in_place_of_a_controller() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = dir.path().join("__cluster_metadata-0");
+    std::fs::create_dir(&log).unwrap();
+    let snapshot = include_bytes!("../../tests/kafka/three-voters.checkpoint");
+    std::fs::write(log.join("00000000000000000000-0000000000.checkpoint"), snapshot).unwrap();
+    let mut options = Options::new(dir.path());
+    assert!(Takeover::read(&options).is_ok(), "without roles the user wants a single broker");
+    options.replaces_controller = true;
+    let why = Takeover::read(&options).err().unwrap().to_string();
+    assert!(why.contains("3 voters"), "{why}");
 }
