@@ -73,13 +73,14 @@ fn wrong(error: Error) -> Failure {
 }
 
 /// The settings of a partition in one line. Those that are not stored are marked as defaults. Settings that the engine
-/// only keeps for Kafka's tools are shown if they are set; their names have no underscore.
+/// only keeps for Kafka's tools are shown if they are set; their names have no underscore. So is a pause of the cleanup.
 pub(crate) fn line(partition: &PartitionView) -> String {
     let stored = partition.stored_settings();
     let shown: Vec<String> = partition
         .settings()
         .into_iter()
         .filter(|(name, _)| name.contains('_') || stored.contains_key(*name))
+        .filter(|(name, value)| *name != "cleanup_paused_by" || value != "none")
         .map(|(name, value)| match stored.contains_key(name) {
             true => format!("{name}={value}"),
             false => format!("{name}={value} (default)"),
