@@ -37,7 +37,7 @@ use crate::topic::TopicPartition;
 use crate::topic_changes::TopicChanges;
 use names::name_before_deletion;
 use park::Parking;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -163,6 +163,8 @@ pub(crate) struct Core {
     recovered: Mutex<Option<TopicPartition>>,
     /// To be written when every partition is recovered.
     session: Mutex<Option<Session>>,
+    /// Partitions that were taken out of their topics since the open. Journals may still have their records.
+    removed: Mutex<BTreeSet<TopicPartition>>,
     /// Values of partitions, cursors of groups.
     state: Arc<Store>,
     /// What is to fail.

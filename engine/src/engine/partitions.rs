@@ -8,6 +8,7 @@
 use super::{Engine, retain};
 use crate::config::{PartitionSettings, SettingsChange};
 use crate::error::{Error, Result};
+use crate::offset::Offset;
 use crate::partition::Partition;
 use crate::topic::TopicPartition;
 use uuid::Uuid;
@@ -84,7 +85,24 @@ impl Engine {
         let mut change = self.core.topic_changes.begin(topic);
         let numbers = partition..partition.saturating_add(1);
         let made = self.core.create_partitions(&mut change, numbers, id, None, settings)?.pop();
-        made.ok_or_else(|| Error::NotFound { what: format!("partition {name}") })
+        let made = made.ok_or_else(|| Error::NotFound { what: format!("partition {name}") })?;
+        if self.is_in_journals(&made)
+            && let Err(error) = made.reset(Offset(0))
+        {
+            self.core.delete_partitions(&mut change, &[self.core.registry.get(&name)?])?;
+            return Err(error);
+        }
+        self.core.removed.lock().remove(&name);
+        Ok(made)
+    }
+
+    /// True if journals may have records of an earlier partition with the same name and topic id. A recovery would write them into
+    /// the new one, unless a reset revokes them.
+    fn is_in_journals(&self, new: &Partition) -> bool {
+        let key = (new.name().clone(), new.topic_id());
+        let replay = self.core.replay.lock().clone();
+        replay.is_some_and(|replay| replay.logs.contains_key(&key))
+            || self.core.removed.lock().contains(new.name())
     }
 
     /// Deletes one partition: its directory is renamed at once and removed in the background; its
@@ -101,6 +119,7 @@ impl Engine {
         let entry = core.registry.get(&name)?;
         // Before it goes: another one of that name would have the same topic's id, and be held by them.
         core.terms.pins.forget_partition(&name)?;
+        core.removed.lock().insert(name);
         core.delete_partitions(&mut change, &[entry])?;
         if core.registry.any_of_topic(topic).is_none() {
             core.terms.settings.forget(topic)?;
@@ -151,6 +170,44 @@ mod tests {
         assert_eq!(again.stored_settings().len(), 0, "the topic's settings went with its last one");
         let first = engine.create_partition_with("u", 3, &SettingsChange::new()).unwrap();
         assert_eq!(first.config().retention_ms, again.config().retention_ms, "as of any new topic");
+    }
+
+    #[test]
+    fn a_crash_does_not_bring_the_records_of_a_deleted_replica_into_its_successor() {
+        use crate::engine::Threads;
+        use crate::io::sim::{CrashKind, SimWorld};
+        for crashes_between in [false, true] {
+            let world = SimWorld::new(1);
+            world.make_dir_all("/data");
+            let open = || {
+                let mut config = Config::new("/data");
+                (config.shards, config.reserve_bytes, config.clock) = (1, 0, world.clock());
+                config.replay_bytes_max = 4 * 8 * 32_768;
+                Engine::open_on(config, world.disk(), None, Threads::Caller).unwrap()
+            };
+            let restart = |engine: Engine| {
+                engine.abandon();
+                world.crash(CrashKind::Power);
+                open()
+            };
+            let (id, none) = (Uuid::from_u128(7), SettingsChange::new());
+            let mut engine = open();
+            let old = engine.create_replica("t", id, 0, &none).unwrap();
+            // The first appends may come before the journal has its files.
+            while engine.stat().journal_writes == 0 {
+                old.reset(Offset(0)).unwrap();
+                old.append(batch(), AppendOptions::durable()).unwrap();
+            }
+            old.reset(Offset(0)).unwrap();
+            old.append(batch(), AppendOptions::durable()).unwrap();
+            engine.delete_partition("t", 0).unwrap();
+            if crashes_between {
+                engine = restart(engine);
+            }
+            engine.create_replica("t", id, 0, &none).unwrap();
+            let engine = restart(engine);
+            assert_eq!(engine.partition("t", 0).unwrap().log_end_offset(), Offset(0));
+        }
     }
 
     #[test]

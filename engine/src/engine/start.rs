@@ -262,6 +262,7 @@ impl Engine {
             #[cfg(feature = "fault-injection")]
             faults: std::sync::OnceLock::new(),
             recovered: Mutex::default(),
+            removed: Mutex::default(),
             session: Mutex::new((left.mode == Mode::Crashed).then_some(session)),
             broker_epoch: AtomicI64::new(left.broker_epoch),
             mode: left.mode,
