@@ -14,6 +14,7 @@ use crate::segment::names;
 use crate::topic::TopicPartition;
 use std::io;
 use std::path::Path;
+use uuid::Uuid;
 
 /// The partition that an entry of the data directory `dir` is; `None` if it is something else. A link to a
 /// folder counts as the folder, as in Kafka.
@@ -25,6 +26,19 @@ pub(crate) fn partition_of(
     let name = TopicPartition::from_dir_name(&entry.name)?;
     let may_be = entry.kind != EntryKind::File && holds_a_log(disk, &dir.join(&entry.name));
     may_be.then_some(name)
+}
+
+/// A name for a folder with files of a partition that are kept and not served. Kafka and the engine leave such folders alone.
+pub(crate) fn stray_name(name: &TopicPartition) -> String {
+    unique_name(name, "stray")
+}
+
+/// `<topic>-<partition>.<32 hex digits>-<kind>`, cut to 255 bytes as Kafka does.
+pub(crate) fn unique_name(name: &TopicPartition, kind: &str) -> String {
+    let suffix = format!("-{}.{}-{kind}", name.partition(), Uuid::new_v4().simple());
+    let room = 255 - suffix.len();
+    let topic = name.topic();
+    format!("{}{suffix}", topic.get(..topic.len().min(room)).unwrap_or(topic))
 }
 
 /// True if a folder has what makes it a partition.

@@ -150,7 +150,7 @@ impl Core {
         self.registry.remove_all(doomed);
         let (mut renamed, mut result) = (Vec::new(), Ok(()));
         for entry in doomed {
-            match self.take_away(entry) {
+            match self.take_away(entry, &delete_name(&entry.name)) {
                 Ok(folder) => renamed.push((folder, &entry.dir)),
                 // The next open finishes it.
                 Err(error) => result = result.and(Err(error)),
@@ -174,12 +174,12 @@ impl Core {
     }
 
     /// Closes a partition that nobody finds any more, and renames its folder.
-    fn take_away(&self, entry: &Entry) -> Result<PathBuf> {
+    pub(super) fn take_away(&self, entry: &Entry, folder: &str) -> Result<PathBuf> {
         self.keeper.on_deleted([entry.name.clone()]);
-        if let Some(partition) = entry.touched() {
+        if let Some(partition) = entry.touched().filter(|open| open.check_open().is_ok()) {
             partition.drop_from_shard()?;
         }
-        let to = self.config.dir.join(delete_name(&entry.name));
+        let to = self.config.dir.join(folder);
         self.disk.rename(&entry.dir, &to).map_err(|e| Error::io("rename", &entry.dir, e))?;
         self.state.forget_partition(&entry.name)?;
         Ok(to)

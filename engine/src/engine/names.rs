@@ -2,15 +2,12 @@
 
 #![forbid(unsafe_code)]
 
+use crate::folders;
 use crate::topic::TopicPartition;
-use uuid::Uuid;
 
-/// `<topic>-<partition>.<32 hex digits>-delete`, cut to 255 bytes as Kafka does.
+/// A name for the folder of a partition while it is removed.
 pub(super) fn delete_name(name: &TopicPartition) -> String {
-    let suffix = format!("-{}.{}-delete", name.partition(), Uuid::new_v4().simple());
-    let room = 255 - suffix.len();
-    let topic = name.topic();
-    format!("{}{suffix}", topic.get(..topic.len().min(room)).unwrap_or(topic))
+    folders::unique_name(name, "delete")
 }
 
 /// The name that a folder had before it was renamed to be removed; `None` if it was not. Of a topic with a

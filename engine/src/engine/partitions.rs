@@ -8,9 +8,11 @@
 use super::{Engine, retain};
 use crate::config::{PartitionSettings, SettingsChange};
 use crate::error::{Error, Result};
+use crate::folders;
 use crate::offset::Offset;
 use crate::partition::Partition;
 use crate::topic::TopicPartition;
+use std::path::PathBuf;
 use uuid::Uuid;
 
 impl Engine {
@@ -125,6 +127,33 @@ impl Engine {
             core.terms.settings.forget(topic)?;
         }
         Ok(())
+    }
+
+    /// Takes a partition out of the engine and keeps its files: its folder is renamed to `<topic>-<partition>.<id>-stray`, as Kafka
+    /// does with a replica that its cluster does not have. The log need not be readable. Gives the new path. Values, pins and
+    /// settings go as in [`Engine::delete_partition`].
+    ///
+    /// # Errors
+    /// As [`Engine::delete_partition`].
+    pub fn set_partition_aside(&self, topic: &str, partition: u32) -> Result<PathBuf> {
+        let core = &self.core;
+        core.id.check("to set a partition aside")?;
+        let name = TopicPartition::new(topic, partition)?;
+        let _change = core.topic_changes.begin(topic);
+        let entry = core.registry.get(&name)?;
+        // A close writes what only the journal has to the segments. Of a log that does not open or close, the files stay as they are.
+        if let Err(error) = core.open_entry(&entry).and_then(|log| log.close(None)) {
+            tracing::debug!(partition = %name, %error, "a log is set aside without a close");
+        }
+        core.terms.pins.forget_partition(&name)?;
+        core.removed.lock().insert(name.clone());
+        core.registry.remove_all(std::slice::from_ref(&entry));
+        let folder = core.take_away(&entry, &folders::stray_name(&name))?;
+        core.sync_dir()?;
+        if core.registry.any_of_topic(topic).is_none() {
+            core.terms.settings.forget(topic)?;
+        }
+        Ok(folder)
     }
 }
 
