@@ -20,6 +20,7 @@ use crate::journal::{self, Replay};
 use crate::keeper::Keeper;
 use crate::log::Isolation;
 use crate::longpoll::{LongPolls, Woken};
+use crate::membership::{self, Membership};
 use crate::offset::Offset;
 use crate::partition::Partition;
 use crate::recovery::{Mode, RecoveryReport};
@@ -56,6 +57,7 @@ mod ids;
 mod inject;
 mod look;
 mod making;
+mod member;
 mod names;
 mod opening;
 mod park;
@@ -145,6 +147,8 @@ pub(crate) struct Core {
     parking: Mutex<Parking>,
     next_slot: AtomicUsize,
     broker_epoch: AtomicI64,
+    /// The mark of a broker's directory, as it is on disk.
+    membership: Mutex<Option<Membership>>,
     /// Of this open of the directory.
     number: u64,
     mode: Mode,
@@ -197,7 +201,7 @@ impl Engine {
     /// recovered when they are first touched, and one by one in the background.
     ///
     /// # Errors
-    /// [`Error::Locked`] if another process has it, [`Error::Config`], [`Error::ReadOnly`],
+    /// [`Error::Locked`] if another process has it, [`Error::ClusterMember`], [`Error::Config`], [`Error::ReadOnly`],
     /// [`Error::Format`] for stored settings or pins that do not add up, [`Error::Io`].
     pub fn open(config: Config) -> Result<Engine> {
         Engine::open_with(config.into())
@@ -220,6 +224,9 @@ impl Engine {
         let faults = io::Faults::default();
         #[cfg(feature = "fault-injection")]
         let disk: Arc<dyn Disk> = Arc::new(io::FaultyDisk::new(disk, faults.clone()));
+        if !more.cluster_member || more.leave_cluster {
+            membership::admit(disk.as_ref(), &config.dir, more.leave_cluster)?;
+        }
         let told = mend_copy(&options, &disk)?;
         let threads = if config.host_driven { Threads::Host } else { Threads::Own };
         let free = disk.free_bytes(&config.dir);
@@ -589,9 +596,7 @@ impl Core {
         session::remove(disk, dir)?;
         hosts::remove_synced(disk, dir)?;
         // Kafka's controller takes a broker that names its epoch for one that has lost nothing.
-        let reports = self.registry.all();
-        let is_whole =
-            reports.iter().filter_map(|e| e.report()).all(|report| report.damaged.is_empty());
+        let is_whole = !self.knows_damage();
         if !is_whole {
             hosts::forget_registration(disk, dir)?;
         }

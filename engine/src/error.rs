@@ -257,6 +257,20 @@ pub enum Error {
         "this process is a fork of the one that opened the engine: only that one may use it; here open a directory anew"
     )]
     Forked,
+    /// The directory holds the replicas of a broker in an Apache Kafka cluster, which must stay the same as those of other
+    /// brokers. Write through the cluster, read with a [`crate::View`], or set [`crate::EngineOptions::leave_cluster`]. Its code
+    /// is that of [`Error::ReadOnly`].
+    #[error(
+        "{path} holds the replicas of broker {node_id} in the Kafka cluster {cluster_id}; only that broker writes to it, unless the directory leaves its cluster"
+    )]
+    ClusterMember {
+        /// The data directory.
+        path: PathBuf,
+        /// The id of the cluster.
+        cluster_id: String,
+        /// The `node.id` of the broker.
+        node_id: i32,
+    },
     /// Not done within the time given; it may still complete. Retry or wait longer.
     #[error("{what} did not complete in time")]
     Timeout {
@@ -327,7 +341,7 @@ impl Error {
             Error::NotFound { .. } => 3,
             Error::AlreadyExists { .. } => 4,
             Error::Locked { .. } => 5,
-            Error::ReadOnly { .. } => 6,
+            Error::ReadOnly { .. } | Error::ClusterMember { .. } => 6,
             Error::InvalidBatch { .. } => 7,
             Error::TooLarge { .. } => 8,
             Error::OffsetOutOfRange { .. } => 9,

@@ -7,6 +7,7 @@ use crate::checkpoint::{self, Entries};
 use crate::error::Result;
 use crate::io::{Clock, Disk};
 use crate::log::RetiredSegment;
+use crate::membership::FIRST_SEGMENTS;
 use crate::memory::{self, EngineMemory};
 use crate::owner::Owner;
 use crate::registry::Registry;
@@ -16,7 +17,7 @@ use crate::topic::TopicPartition;
 use crate::unlink::unlink;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 /// Keeps the checkpoint files, and removes deleted ones.
@@ -27,6 +28,8 @@ pub(crate) struct Keeper {
     schedule: Arc<Schedule>,
     owner: Arc<Owner>,
     file_delete_delay: Duration,
+    /// Set if the logs are replicas, whose first segments are noted too.
+    replicas: OnceLock<Weak<Registry>>,
     /// Deleted segments, with the time when their files may go.
     retired: Mutex<Vec<(Duration, RetiredSegment)>>,
     /// Partitions that were deleted, and may have lines in the checkpoint files.
@@ -44,7 +47,18 @@ impl Keeper {
         file_delete_delay: Duration,
     ) -> Keeper {
         let (retired, deleted, writing) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Keeper { dir, disk, clock, schedule, owner, file_delete_delay, retired, deleted, writing }
+        Keeper {
+            dir,
+            disk,
+            clock,
+            schedule,
+            owner,
+            file_delete_delay,
+            replicas: OnceLock::new(),
+            retired,
+            deleted,
+            writing,
+        }
     }
 
     fn deleted(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
@@ -108,9 +122,26 @@ impl Keeper {
         !self.retired().is_empty()
     }
 
+    /// The logs of this registry are replicas.
+    pub(crate) fn note_first_segments(&self, registry: &Arc<Registry>) {
+        let _ = self.replicas.set(Arc::downgrade(registry));
+    }
+
+    /// Until the checkpoint has a replica's new first segment, only the deleted files tell that the old one was not lost.
+    fn before_unlink(&self) {
+        if let Some(registry) = self.replicas.get().and_then(Weak::upgrade)
+            && let Err(error) = self.write_checkpoints(&registry)
+        {
+            tracing::debug!(%error, "segments are removed before the checkpoint tells of it");
+        }
+    }
+
     /// Unlinks all that was deleted: the directory is being closed. Leases keep their descriptors.
     pub(crate) fn unlink_all(&self) {
         let retired = std::mem::take(&mut *self.retired());
+        if !retired.is_empty() {
+            self.before_unlink();
+        }
         for file in retired.into_iter().flat_map(|(_, retired)| retired.files) {
             tell_if_it_stays(&file, self.disk.remove_file(&file));
         }
@@ -128,6 +159,9 @@ impl Keeper {
             .retired()
             .extract_if(.., |(due, retired)| *due <= now && retired.segment.leases() == 0)
             .collect();
+        if !due.is_empty() {
+            self.before_unlink();
+        }
         for (_, retired) in due {
             for file in retired.files {
                 // A host that runs the schedule itself has no thread that could rest.
@@ -164,12 +198,18 @@ impl Keeper {
             checkpoint::HIGH_WATERMARKS,
             checkpoint::LOG_STARTS,
             checkpoint::CLEANER_OFFSETS,
+            FIRST_SEGMENTS,
         ]
         .map(|name| (name, Entries::default()));
         registry.for_each(|entry| {
             let now = entry.checkpoints();
-            let offsets =
-                [Some(now.recovery_point), Some(now.high_watermark), now.log_start, now.cleaned];
+            let offsets = [
+                Some(now.recovery_point),
+                Some(now.high_watermark),
+                now.log_start,
+                now.cleaned,
+                now.first_segment.filter(|_| self.replicas.get().is_some()),
+            ];
             for ((_, entries), offset) in files.iter_mut().zip(offsets) {
                 if let Some(offset) = offset {
                     entries.push_offset(&entry.name, offset);
@@ -178,8 +218,8 @@ impl Keeper {
         });
         for (name, entries) in files {
             let path = self.dir.join(name);
-            // Most directories compact nothing.
-            if name == checkpoint::CLEANER_OFFSETS
+            // Most directories compact nothing, and have no replicas.
+            if [checkpoint::CLEANER_OFFSETS, FIRST_SEGMENTS].contains(&name)
                 && entries.is_empty()
                 && self.disk.stat(&path).is_err()
             {

@@ -86,6 +86,7 @@ mod journal;
 mod keeper;
 mod log;
 mod longpoll;
+mod membership;
 mod memory;
 mod offset;
 mod owner;
@@ -128,6 +129,7 @@ pub use format::NewRecord;
 pub use hosted::{HostedLog, LogPlace, SegmentJournal, SegmentJournalConfig, SegmentJournalStat};
 pub use log::{FetchOptions, Isolation, Lease, LeaseRange, ListedOffset, OffsetQuery, Verify};
 pub use longpoll::{Disarm, Woken};
+pub use membership::Membership;
 pub use memory::EngineMemory;
 pub use offset::{FilePosition, LeaderEpoch, Offset};
 pub use partition::{

@@ -68,7 +68,7 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Session>> {
 }
 
 /// The line that names the file that it is in.
-fn signature(id: Option<FileId>) -> String {
+pub(crate) fn signature(id: Option<FileId>) -> String {
     let Some(FileId { number, born }) = id else { return String::new() };
     let made = born.and_then(|born| born.duration_since(UNIX_EPOCH).ok());
     format!("file {number} {}\n", made.map_or(0, |made| made.as_nanos()))

@@ -214,6 +214,11 @@ impl Space {
         self.low.load(Ordering::Relaxed)
     }
 
+    /// True while appends are refused. Looks, as [`Space::is_low`] does.
+    pub(crate) fn is_full(&self) -> bool {
+        self.is_low() && self.full.load(Ordering::Relaxed)
+    }
+
     fn set_low(&self, low: bool) {
         let before = self.low.swap(low, Ordering::Relaxed);
         if low

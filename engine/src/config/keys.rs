@@ -57,6 +57,11 @@ pub(crate) const KEYS: &[Key] = &[
         get: |o| o.more.cleanup_waits_for_defaults.to_string(),
         set: |o, v| put(&mut o.more.cleanup_waits_for_defaults, flag(v)),
     },
+    Key {
+        name: "cluster_member",
+        get: |o| o.more.cluster_member.to_string(),
+        set: |o, v| put(&mut o.more.cluster_member, flag(v)),
+    },
     plain!("compaction_bytes_per_s", config.compaction_bytes_per_s),
     plain!("compaction_interval_ms", config.compaction_interval_ms),
     plain!("compaction_memory_bytes", config.compaction_memory_bytes),
@@ -67,6 +72,11 @@ pub(crate) const KEYS: &[Key] = &[
         set: |o, v| put(&mut o.config.host_driven, flag(v)),
     },
     plain!("inflight_bytes_max", config.inflight_bytes_max),
+    Key {
+        name: "leave_cluster",
+        get: |o| o.more.leave_cluster.to_string(),
+        set: |o, v| put(&mut o.more.leave_cluster, flag(v)),
+    },
     plain!("lock_wait_ms", more.lock_wait_ms),
     plain!("mailbox_requests_max", config.mailbox_requests_max),
     limited!("open_files_max", config.open_files_max),

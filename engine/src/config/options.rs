@@ -40,6 +40,10 @@ pub struct EngineOptions {
 pub(crate) struct MoreOptions {
     /// An open waits this long for another process that has the directory.
     pub(crate) lock_wait_ms: u64,
+    /// If true, the logs are replicas in a cluster: the program is their broker, or changes no record.
+    pub(crate) cluster_member: bool,
+    /// If true, the directory of a cluster's broker is opened all the same, and cannot join that cluster again.
+    pub(crate) leave_cluster: bool,
     /// If true, a host that polls leaves recovery, retention and similar work to a thread of the engine.
     pub(crate) chores_thread: bool,
     /// If true, retention and compaction in the background leave a topic alone until the host has given its defaults.
@@ -57,6 +61,25 @@ impl EngineOptions {
     #[must_use]
     pub fn lock_wait(mut self, wait: Duration) -> EngineOptions {
         self.more.lock_wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+        self
+    }
+
+    /// For the broker of a cluster, whose logs are replicas, and for programs that recover its directory and change no record.
+    /// Other programs are refused with [`Error::ClusterMember`] once the broker has called [`crate::Engine::join_cluster`].
+    ///
+    /// The engine is stricter with replicas, because a loss must not spread to other brokers. It reports a log that has lost its
+    /// first segments, or its end after a kill. The scrubber also checks the header fields that no CRC covers. Default false.
+    #[must_use]
+    pub fn cluster_member(mut self, is_one: bool) -> EngineOptions {
+        self.more.cluster_member = is_one;
+        self
+    }
+
+    /// Takes the directory of a cluster's broker out of its cluster, so that any program can write to it. It keeps its records, and
+    /// cannot join that cluster again. Other directories are opened as usual. Default false.
+    #[must_use]
+    pub fn leave_cluster(mut self, leaves: bool) -> EngineOptions {
+        self.more.leave_cluster = leaves;
         self
     }
 

@@ -89,6 +89,7 @@ impl Core {
             replayed: replay.and_then(|replay| replay.logs.get(&(entry.name.clone(), id))),
             hosted,
             ours: self.ours,
+            is_replica: self.more.cluster_member,
             is_copied: self.is_copied && mode == Mode::Crashed,
             doubt: self.doubt && mode == Mode::Crashed,
             open_files: Arc::clone(&self.open_files),

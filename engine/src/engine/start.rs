@@ -16,6 +16,7 @@ use crate::io::{DirLock, Disk, MountId, OpenHere, Standing};
 use crate::journal::{self, Replay};
 use crate::keeper::Keeper;
 use crate::longpoll::LongPolls;
+use crate::membership::{self, Membership};
 use crate::recovery::Mode;
 use crate::registry::{Entry, Registry};
 use crate::retention::{Terms, open_terms};
@@ -48,10 +49,12 @@ struct Left {
     mode: Mode,
     replay: Replay,
     broker_epoch: i64,
+    /// The mark of a broker's directory, if its broker opens it.
+    membership: Option<Membership>,
 }
 
 impl Left {
-    fn read(disk: &dyn Disk, dir: &Path) -> Result<Left> {
+    fn read(disk: &dyn Disk, dir: &Path, is_member: bool) -> Result<Left> {
         let marked = checkpoint::read_clean_shutdown(disk, dir)?;
         let broker_epoch = match marked {
             Some(epoch) => epoch,
@@ -80,11 +83,60 @@ impl Left {
         let replay = match mode {
             Mode::Crashed => journal::scan(disk, dir, &names.journals, true)?,
             // A host's segments have in the page cache all that the journal read back from them, and more.
-            Mode::Killed if synced.is_none() => journal::scan(disk, dir, &names.journals, false)?,
+            // A replica has to know where each of its logs ended, which only all of the journal says.
+            Mode::Killed if synced.is_none() => {
+                journal::scan(disk, dir, &names.journals, is_member)?
+            }
             // After a clean close journals are leftovers.
             _ => Replay::unread(dir, &names.journals),
         };
-        Ok(Left { interrupted, names, offsets, before, synced, mount, mode, replay, broker_epoch })
+        let mut left = Left {
+            interrupted,
+            names,
+            offsets,
+            before,
+            synced,
+            mount,
+            mode,
+            replay,
+            broker_epoch,
+            membership: None,
+        };
+        if is_member {
+            left.read_membership(disk, dir, marked.is_some())?;
+        }
+        Ok(left)
+    }
+
+    /// Reads the mark of a broker's directory, and decides whether the epoch of its last registration still holds.
+    fn read_membership(&mut self, disk: &dyn Disk, dir: &Path, was_closed: bool) -> Result<()> {
+        self.membership = Membership::read(disk, dir)?;
+        if let Some(mark) = &mut self.membership {
+            // A Java broker may have had the directory since. It has registered with another epoch, and it leaves no session.
+            let is_ours = match was_closed {
+                true => self.broker_epoch == mark.broker_epoch,
+                false => self.before.as_ref().is_some_and(|before| !before.hosted),
+            };
+            if is_ours {
+                self.broker_epoch = mark.broker_epoch;
+                self.offsets.read_first_segments(disk, dir)?;
+            } else {
+                membership::forget_first_segments(disk, dir)?;
+            }
+            // Nothing tells which logs had their last records in a damaged frame.
+            if self.mode == Mode::Crashed && !self.replay.damaged.is_empty() {
+                mark.may_lack_records = true;
+                membership::unless_full(mark.write(disk, dir))?;
+            }
+            if mark.may_lack_records {
+                self.broker_epoch = -1;
+            }
+        }
+        if self.offsets.is_log_missing(&self.names) {
+            self.broker_epoch = -1;
+        }
+        let epoch = self.broker_epoch;
+        self.membership.as_mut().map_or(Ok(()), |mark| mark.store_epoch(disk, dir, epoch))
     }
 
     /// Forgets what is stored of topics that are gone with the crash.
@@ -198,7 +250,7 @@ impl Engine {
         let (config, more, defaults) = options.into().into_parts();
         let (dir, clock) = (config.dir.clone(), Arc::clone(&config.clock));
         let open = Open { lock: lock.map(Arc::new), _here: OpenHere::begin() };
-        let mut left = Left::read(disk.as_ref(), &dir)?;
+        let mut left = Left::read(disk.as_ref(), &dir, more.cluster_member)?;
         let terms = Arc::new(open_terms(&dir, &defaults, &clock, &disk)?);
         let reserve = config.reserve_bytes;
         let space = Arc::new(Space::open(Arc::clone(&disk), Arc::clone(&clock), &dir, reserve)?);
@@ -212,6 +264,9 @@ impl Engine {
         left.offsets.tell(&space.events, left.mode, &left.names);
         keeper.on_deleted(left.offsets.without(&left.names));
         let registry = left.registry();
+        if more.cluster_member {
+            keeper.note_first_segments(&registry);
+        }
         let id = EngineId::new(&space.events);
         let outstanding = Arc::<Outstanding>::default();
         let unread = left.mode != Mode::Clean && !left.replay.paths.is_empty();
@@ -265,6 +320,7 @@ impl Engine {
             removed: Mutex::default(),
             session: Mutex::new((left.mode == Mode::Crashed).then_some(session)),
             broker_epoch: AtomicI64::new(left.broker_epoch),
+            membership: Mutex::new(left.membership.take()),
             mode: left.mode,
             ours: left.before.is_some(),
             doubt: left.doubt(),

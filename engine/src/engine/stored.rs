@@ -9,16 +9,19 @@ use crate::checkpoint::{self, PartitionOffsets};
 use crate::error::{Error, Result};
 use crate::events::{EventKind, Events};
 use crate::io::Disk;
+use crate::membership::FIRST_SEGMENTS;
 use crate::recovery::{Checkpoints, Mode};
 use crate::topic::TopicPartition;
 use std::path::Path;
 
-/// The four files, each with its offsets by partition.
+/// The checkpoint files, each with its offsets by partition.
 pub(crate) struct StoredOffsets {
     recovery_points: PartitionOffsets,
     high_watermarks: PartitionOffsets,
     log_starts: PartitionOffsets,
     cleaned: PartitionOffsets,
+    /// Only the directory of a broker in a cluster has them.
+    first_segments: PartitionOffsets,
     /// Without them nobody knows what was synced.
     has_recovery_points: bool,
     /// What is wrong with files that do not add up.
@@ -47,8 +50,39 @@ impl StoredOffsets {
             high_watermarks,
             log_starts,
             cleaned,
+            first_segments: PartitionOffsets::new(),
             has_recovery_points,
             faults,
+        })
+    }
+
+    pub(super) fn read_first_segments(&mut self, disk: &dyn Disk, dir: &Path) -> Result<()> {
+        let (offsets, fault) = checkpoint::read_sound_offsets(disk, &dir.join(FIRST_SEGMENTS))?;
+        self.first_segments = offsets;
+        self.faults.extend(fault);
+        Ok(())
+    }
+
+    /// True if a log that had records has no folder any more, or if nothing says how long the logs were.
+    pub(super) fn is_log_missing(&self, names: &Names) -> bool {
+        !self.has_recovery_points || self.missing(names).next().is_some()
+    }
+
+    /// The partitions that had records and have no folder, with the offsets at which they ended.
+    fn missing<'a>(
+        &'a self,
+        names: &'a Names,
+    ) -> impl Iterator<Item = (&'a TopicPartition, &'a i64)> {
+        // Kafka names the folder of a partition that it moves here `<topic>-<partition>.<id>-future`.
+        let is_moving = |name: &TopicPartition| {
+            let folder = format!("{name}.");
+            names
+                .others
+                .iter()
+                .any(|other| other.starts_with(&folder) && !other.ends_with("-stray"))
+        };
+        self.recovery_points.iter().filter(move |(name, end)| {
+            **end > 0 && !names.has(name) && !name.is_cluster_metadata() && !is_moving(name)
         })
     }
 
@@ -62,6 +96,7 @@ impl StoredOffsets {
             high_watermark: self.high_watermarks.get(name).copied().unwrap_or(0),
             log_start: self.log_starts.get(name).copied(),
             cleaned,
+            first_segment: self.first_segments.get(name).copied(),
             is_known: recovery_point.is_some() || ours && self.has_recovery_points,
         }
     }
@@ -86,17 +121,10 @@ impl StoredOffsets {
             // The crash may have come between a deletion and the next checkpoint.
             return;
         }
-        // Kafka names the folder of a partition that it moves here `<topic>-<partition>.<id>-future`.
-        let is_moving = |name: &TopicPartition| {
-            let folder = format!("{name}.");
-            names.others.iter().any(|other| other.starts_with(&folder))
-        };
-        for (name, end) in self.recovery_points.iter().filter(|(_, end)| **end > 0) {
-            if !names.has(name) && !name.is_cluster_metadata() && !is_moving(name) {
-                tracing::warn!(partition = %name, end, "the folder of a partition is missing");
-                let text = format_args!("its folder is missing; the log ended at {end}");
-                events.note_of(name, EventKind::DamageFound, text);
-            }
+        for (name, end) in self.missing(names) {
+            tracing::warn!(partition = %name, end, "the folder of a partition is missing");
+            let text = format_args!("its folder is missing; the log ended at {end}");
+            events.note_of(name, EventKind::DamageFound, text);
         }
     }
 }

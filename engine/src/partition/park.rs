@@ -91,6 +91,7 @@ impl Dormant {
             high_watermark: self.stat.high_watermark.0,
             log_start: Some(start).filter(|start| *start > first).or(self.stated_start),
             cleaned: self.cleaned,
+            first_segment: Some(self.first),
             is_known: true,
         }
     }

@@ -98,6 +98,7 @@ impl CutPoint {
                 high_watermark: self.offset,
                 log_start: Some(self.offset),
                 cleaned: found.cleaned.map(|cleaned| cleaned.min(self.offset)),
+                first_segment: None,
                 is_known: true,
             };
         }
@@ -106,7 +107,7 @@ impl CutPoint {
             high_watermark: found.high_watermark.min(self.offset),
             log_start: found.log_start.map(|start| start.min(self.offset)),
             cleaned: found.cleaned.map(|cleaned| cleaned.min(self.offset)),
-            is_known: found.is_known,
+            ..found
         }
     }
 

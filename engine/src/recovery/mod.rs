@@ -21,6 +21,7 @@ mod cuts;
 mod epochs;
 mod headers;
 mod leftovers;
+mod log_start;
 mod redo;
 mod segments;
 mod tail;
@@ -46,6 +47,7 @@ use crate::sync::Mutex;
 use crate::topic::TopicPartition;
 use arc_swap::ArcSwap;
 use leftovers::{cut_torn_tail, drop_segment, list_segments};
+use log_start::{expected_first_segment, restore_log_start};
 use redo::redo;
 use segments::{Loaded, Next, load_segment};
 use std::path::{Path, PathBuf};
@@ -68,11 +70,6 @@ pub(crate) enum Mode {
 }
 
 impl Mode {
-    /// True if what is not whole below the recovery point is damage, also at the end of the log.
-    fn knows_end(self) -> bool {
-        matches!(self, Mode::Clean | Mode::Crashed | Mode::Parked)
-    }
-
     /// True if the files are as a clean close leaves them.
     fn is_closed(self) -> bool {
         matches!(self, Mode::Clean | Mode::Parked)
@@ -87,6 +84,8 @@ pub(crate) struct Checkpoints {
     pub(crate) log_start: Option<i64>,
     /// Compacted below.
     pub(crate) cleaned: Option<i64>,
+    /// The base offset of a replica's first segment.
+    pub(crate) first_segment: Option<i64>,
     /// False if nothing says up to where the log was synced: its file is missing, or did not add up.
     pub(crate) is_known: bool,
 }
@@ -103,6 +102,7 @@ impl Checkpoints {
             // log begins in a remote store.
             log_start: Some(log_start).filter(|start| *start > first).or(log.stated_start.get()),
             cleaned: log.cleaned.offset(),
+            first_segment: Some(first),
             is_known: true,
         }
     }
@@ -148,6 +148,8 @@ pub(crate) struct Opening<'a> {
     pub(crate) hosted: Option<i64>,
     /// This engine wrote the directory last: its segments follow each other without a gap.
     pub(crate) ours: bool,
+    /// Other brokers have copies of it, and must not take a loss here for the leader's retention or truncation.
+    pub(crate) is_replica: bool,
     /// The directory was copied while it was in use. Its files are of different moments: checkpoint files and journals may tell
     /// of records that the segments lack, and the log ends where it is whole.
     pub(crate) is_copied: bool,
@@ -192,9 +194,14 @@ impl Opening<'_> {
         self.hosted.is_none() && end_offset < self.known_end()
     }
 
+    /// True if what is not whole below the mark is damage, also at the end of the log.
+    fn knows_end(&self) -> bool {
+        self.mode != Mode::Killed || self.is_replica && self.hosted.is_none()
+    }
+
     /// The log end is there or above it.
     fn known_end(&self) -> i64 {
-        if self.mode.knows_end() { self.mark() } else { 0 }
+        if self.knows_end() { self.mark() } else { 0 }
     }
 }
 
@@ -265,6 +272,7 @@ fn load_segments(
 ) -> Result<Vec<Loaded>> {
     // In a directory that was open all the time nothing is half done, and deleted files wait for their turn.
     let tidies = opening.mode != Mode::Parked;
+    let first = expected_first_segment(opening, disk)?;
     let (mut bases, mut missing) = list_segments(disk, &opening.dir, tidies)?;
     if opening.hosted.is_some() {
         // A host deletes segments as it likes, and leaves indexes behind.
@@ -272,6 +280,9 @@ fn load_segments(
     }
     if let Some(replayed) = opening.replayed.filter(|_| !opening.mode.is_closed()) {
         report.replayed_bytes = redo(opening, disk, replayed, &mut bases)?;
+    }
+    if let Some(first) = first {
+        restore_log_start(opening, disk, first, &mut bases, &mut missing)?;
     }
     let mut loaded: Vec<Loaded> = Vec::new();
     while let Some(base) = bases.pop_first() {

@@ -146,7 +146,7 @@ impl Walk<'_> {
                     let is_whole = match self.next.base {
                         // The power went before the cut of a sealed segment was on disk.
                         Some(next) => before >= next,
-                        None => before >= self.opening.mark() || !self.opening.mode.knows_end(),
+                        None => before >= self.opening.mark() || !self.opening.knows_end(),
                     };
                     if is_whole {
                         let reserve = u32::try_from(position).ok();
@@ -223,7 +223,7 @@ impl Walk<'_> {
             self.ends_strangely = Some(last.fault.to_string());
             return true;
         }
-        let past_mark = before >= mark || !opening.mode.knows_end();
+        let past_mark = before >= mark || !opening.knows_end();
         match self.next.base {
             // The log goes on in the next segment, so this is damage, not a tail.
             Some(next) if !ends_at_hole => self.damage(position, end, before, next, fault),

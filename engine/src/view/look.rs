@@ -248,6 +248,7 @@ impl Source {
             replayed: around.replay.logs.get(&(name.clone(), id)),
             hosted,
             ours: around.ours,
+            is_replica: false,
             is_copied: around.is_copied,
             // What the page cache holds is read, not kept.
             doubt: false,
