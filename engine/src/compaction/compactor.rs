@@ -229,6 +229,7 @@ impl Compactor {
                     let partition = &owner.shared().name;
                     tracing::warn!(%partition, %error, "not compacted");
                     owner.latch().failed(&error);
+                    owner.shared().note_error(&error);
                     note(owner, EventKind::CompactionFailed, &error);
                     return Err(error);
                 }

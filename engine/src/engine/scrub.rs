@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::{Core, Engine};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::recovery::Mode;
 use crate::registry::Entry;
 use crate::scrub::{Scope, ScrubReport, ScrubStatus};
@@ -33,6 +33,24 @@ impl Engine {
             let rest = |time| core.patient.rest(time);
             core.scrubber.round(scope, &mut core.scrubber.pace(bytes_per_s, &is_busy, &rest))
         })
+    }
+
+    /// As [`Engine::scrub_now`] at the speed of the disk, for about this time at most. True if it has checked everything. What it
+    /// finds is noted in the same way.
+    ///
+    /// # Errors
+    /// [`crate::Error::Closed`] if the engine is closed.
+    pub fn scrub_for(&self, time: Duration) -> Result<bool> {
+        self.core.id.check("a scrub")?;
+        self.check_open()?;
+        let core = &self.core;
+        let until = core.config.clock.monotonic().saturating_add(time);
+        let goes_on = |_| core.config.clock.monotonic() < until;
+        let mut pace = core.scrubber.pace(0, &|| false, &goes_on);
+        match core.with_scope(|scope| core.scrubber.round(scope, &mut pace)) {
+            Err(Error::Closed { .. }) => self.check_open().map(|()| false),
+            round => round.map(|_| true),
+        }
     }
 }
 

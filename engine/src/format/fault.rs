@@ -41,6 +41,14 @@ pub enum BatchFault {
         /// As the header says.
         found: i64,
     },
+    /// A leader epoch that does not fit the batches around it. The checksum does not cover this field.
+    #[error("leader epoch is {found}; {expected} belongs here")]
+    MisplacedEpoch {
+        /// As the rest of the log says.
+        expected: i32,
+        /// As the header says.
+        found: i32,
+    },
     /// Record count and last offset delta do not go together.
     #[error(
         "record count is {count} and last offset delta {last_offset_delta}; they differ by one"

@@ -3,6 +3,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::audit::Audit;
 use super::fetch::too_slow;
 use super::{LogShared, Patience};
 use crate::error::{Error, Result};
@@ -131,11 +132,13 @@ impl LogShared {
         let base = segment.base_offset();
         let mut scanner = Scanner::new(Arc::clone(&file), base, 0, base, tail.bytes.into());
         let mut found = CheckedAgain::default();
+        let mut audit = self.is_replica.then(|| Audit::new(self, segment));
         let mut said = 0;
         loop {
             let next_offset = scanner.next_offset();
             let damage = match scanner.step() {
-                Ok(Scanned::Batch { .. }) => {
+                Ok(Scanned::Batch { position, batch }) => {
+                    audit.iter_mut().for_each(|audit| audit.batch(position, batch.header()));
                     found.batches += 1;
                     None
                 }
@@ -161,8 +164,43 @@ impl LogShared {
                 said = scanner.position();
             }
         }
+        if let Some(audit) = audit.filter(|_| found.damaged.is_empty() && self.has(segment, cuts))
+            && let Some(damage) = audit.end(self, tail)?
+        {
+            found.new_damage += u64::from(self.distrust(segment, &damage));
+            found.damaged.push(damage);
+        }
         told(scanner.position() - said)?;
         Ok(Some(found))
+    }
+
+    /// Notes the damage behind an error of a replica's reader, so that the replica is repaired. Walks over headers and compaction
+    /// give up at damage without noting it.
+    pub(crate) fn note_error(&self, error: &Error) {
+        let Error::Damaged { path, position, offset, fault, .. } = error else { return };
+        let (cuts, segments) = (self.cuts.load(Ordering::Acquire), self.segments.load());
+        let segment = segments.iter().find(|segment| segment.path() == path);
+        let Some(segment) = segment.filter(|one| self.is_replica && !one.has_damage()) else {
+            return;
+        };
+        let Ok(file) = segment.file(&self.open_files) else { return };
+        // The error may be of a file that a truncation or a compaction has replaced since.
+        let (base, end) = (segment.base_offset(), segment.tail().bytes.into());
+        let mut scanner = Scanner::new(Arc::clone(&file), base, *position, offset.0, end);
+        let is_damaged = match scanner.step() {
+            Ok(Scanned::Batch { batch, .. }) => {
+                batch.header().next_offset() > segment.tail().end_offset
+            }
+            Ok(Scanned::Damage { .. } | Scanned::TornTail { .. }) => true,
+            Ok(Scanned::End) | Err(_) => false,
+        };
+        if is_damaged
+            && let Ok(damage) = segment.find_damage(&file, *position, offset.0, fault.clone())
+            && self.has(segment, cuts)
+            && !segment.is_cut()
+        {
+            self.distrust(segment, &damage);
+        }
     }
 
     /// Notes damage; true if it was not known. Recovery's own stays as it is.

@@ -108,6 +108,7 @@ impl LogShared {
         patience: Patience,
     ) -> Result<Lease> {
         self.with_segments(|segments| self.fetch_from(segments, offset, options, patience))
+            .inspect_err(|error| self.note_error(error))
     }
 
     fn fetch_from(

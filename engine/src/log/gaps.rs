@@ -16,22 +16,29 @@ use std::sync::Arc;
 impl LogShared {
     /// Notes the records that are missing behind a segment whose index was just loaded.
     pub(super) fn look_behind(&self, segment: &Arc<Segment>, index: &SegmentIndex) -> Result<()> {
-        let segments = self.segments.load_full();
-        let behind = segments.iter().skip_while(|one| !Arc::ptr_eq(one, segment)).nth(1);
-        let Some(next) = behind.filter(|_| !segment.ends_in_damage() && !self.may_have_gaps())
-        else {
-            return Ok(());
-        };
-        let (from, to) = (segment.base_offset(), next.base_offset());
-        // What lies further from the base could not have been in the segment: its records were given that place.
-        if to <= self.offsets.log_start() || to - from > i64::from(i32::MAX) {
+        if self.segment_behind(segment).is_none() {
             return Ok(());
         }
         let start = index.last_offset_entry().map_or(0, |entry| entry.position);
-        let Some(end) = self.dense_end(segment, start)?.filter(|end| *end < to) else {
-            return Ok(());
-        };
-        if !self.begins_dense(next)? {
+        self.dense_end(segment, start)?.map_or(Ok(()), |end| self.note_missing_behind(segment, end))
+    }
+
+    /// The next segment, if a gap before it may be a loss that is not known yet.
+    fn segment_behind(&self, segment: &Arc<Segment>) -> Option<Arc<Segment>> {
+        let segments = self.segments.load_full();
+        let behind = segments.iter().skip_while(|one| !Arc::ptr_eq(one, segment)).nth(1);
+        let next = behind.filter(|_| !segment.ends_in_damage() && !self.may_have_gaps())?;
+        let (from, to) = (segment.base_offset(), next.base_offset());
+        // What lies further from the base could not have been in the segment: its records were given that place.
+        let is_excused = to <= self.offsets.log_start() || to - from > i64::from(i32::MAX);
+        (!is_excused).then(|| Arc::clone(next))
+    }
+
+    /// Notes the records that are missing between a segment whose records are dense up to `end`, and the next one.
+    pub(super) fn note_missing_behind(&self, segment: &Arc<Segment>, end: i64) -> Result<()> {
+        let Some(next) = self.segment_behind(segment) else { return Ok(()) };
+        let to = next.base_offset();
+        if end >= to || !self.begins_dense(&next)? {
             return Ok(());
         }
         let damage = DamagedRange {
@@ -49,7 +56,7 @@ impl LogShared {
     }
 
     /// True if offsets may be missing with nothing lost.
-    fn may_have_gaps(&self) -> bool {
+    pub(super) fn may_have_gaps(&self) -> bool {
         self.config.load().cleanup_policy.compacts()
             || self.cleaned.offset().is_some()
             || self.name.topic().starts_with("__")

@@ -37,6 +37,8 @@ pub(crate) struct LogShared {
     pub(crate) name: TopicPartition,
     pub(crate) dir: PathBuf,
     pub(crate) topic_id: Option<Uuid>,
+    /// Other brokers have copies of it, from which damage is repaired.
+    pub(crate) is_replica: bool,
     /// May change while the log is open.
     pub(crate) config: ArcSwap<PartitionSettings>,
     pub(crate) offsets: Offsets,

@@ -446,6 +446,7 @@ fn empty_shared(opening: &Opening<'_>, disk: &dyn Disk) -> Result<LogShared> {
         name: opening.name.clone(),
         dir: opening.dir.clone(),
         topic_id,
+        is_replica: opening.is_replica,
         config: ArcSwap::from_pointee(opening.config.clone()),
         offsets: Offsets::new(0, 0, 0, 0, 0),
         stated_start: StatedStart::new(None, 0),
