@@ -29,6 +29,7 @@ mod copy_in;
 mod cuts;
 mod epochs;
 mod events;
+mod member;
 mod model;
 mod park;
 mod producers;
@@ -160,6 +161,7 @@ fn short(seed: u64) -> Plan {
         gathers: seed == 4,
         parks: false,
         frames: false,
+        is_member: false,
         cut_at: None,
         fail_at: None,
     }

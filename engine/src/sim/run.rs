@@ -6,7 +6,7 @@ use super::model::{Died, Model, Stored, is_tombstone, key_of};
 use super::producers::{self, CLIENTS, Client};
 use super::retain::Terms;
 use super::values::{Held, Values};
-use crate::config::{CleanupPolicy, Config, PartitionConfig};
+use crate::config::{CleanupPolicy, Config, EngineOptions, PartitionConfig};
 use crate::engine::{Engine, Threads};
 use crate::format::{BatchBuilder, Codec};
 use crate::io::Clock;
@@ -47,6 +47,8 @@ pub(super) struct Plan {
     pub(super) parks: bool,
     /// Nearly all is durable appends, so that several frames are under way.
     pub(super) frames: bool,
+    /// The directory is that of a broker in a cluster, which must never take a crash for a loss.
+    pub(super) is_member: bool,
     /// The crash comes at this I/O of the life instead of a random one.
     pub(super) cut_at: Option<u64>,
     /// This I/O of the life fails with this errno.
@@ -72,6 +74,7 @@ impl Plan {
             gathers: seed.is_multiple_of(3),
             parks: seed.is_multiple_of(5),
             frames: false,
+            is_member: seed % 7 == 6,
             cut_at: None,
             fail_at: None,
         }
@@ -210,6 +213,10 @@ impl Life {
         config
     }
 
+    fn options(&self) -> EngineOptions {
+        EngineOptions::from(self.config()).cluster_member(self.plan.is_member)
+    }
+
     /// All of it: work, crash, recovery, as often as planned, then a clean close and a look at it.
     pub(super) fn live(mut self) -> Result<Seen, String> {
         // The first partitions are made before anything can happen to them.
@@ -272,9 +279,12 @@ impl Life {
 
     /// Opens the directory and compares every partition with its oracle.
     fn start(&mut self, died: Died) -> Step {
-        let engine = Engine::open_on(self.config(), self.world.disk(), None, Threads::Caller)
+        let engine = Engine::open_on(self.options(), self.world.disk(), None, Threads::Caller)
             .map_err(|e| format!("open: {e}"))?;
         self.partitions.clear();
+        if self.plan.is_member {
+            super::member::join(&engine)?;
+        }
         for number in 0..self.plan.partitions {
             let partition = match engine.partition(TOPIC, number) {
                 Err(crate::Error::NotFound { .. })
@@ -385,7 +395,7 @@ impl Life {
     }
 
     fn open_and_touch(&mut self) -> Result<(), crate::Error> {
-        let engine = Engine::open_on(self.config(), self.world.disk(), None, Threads::Caller)?;
+        let engine = Engine::open_on(self.options(), self.world.disk(), None, Threads::Caller)?;
         for number in 0..self.plan.partitions {
             match engine.partition(TOPIC, number) {
                 Err(crate::Error::NotFound { .. }) | Ok(_) => {}
