@@ -133,7 +133,7 @@ pub use membership::Membership;
 pub use memory::EngineMemory;
 pub use offset::{FilePosition, LeaderEpoch, Offset};
 pub use partition::{
-    AppendOptions, Appender, AppenderOptions, Appends, ClientBatch, FdSource, Partition,
+    AppendOptions, Appender, AppenderOptions, Appends, ClientBatch, Discarded, FdSource, Partition,
     PartitionStat, Reached, ToAppend, Watched,
 };
 pub use producers::{AbortedTransaction, ProducerState, TransactionMarker, TransactionOutcome};

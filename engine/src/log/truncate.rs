@@ -87,8 +87,12 @@ impl Log {
         let Some(segment) = segments.get(at) else { return Ok(None) };
         let file = segment.file(&self.shared.open_files)?;
         let mut headers = Headers::new(&file, segment.tail().bytes.into());
-        let found = self.shared.locate(segment, &mut headers, offset)?;
-        let position = found.as_ref().map_or(u64::from(segment.tail().bytes), |(at, _)| *at);
+        // Nothing of a segment that goes whole has to be readable.
+        let goes_whole = offset == segment.base_offset();
+        let found =
+            if goes_whole { None } else { self.shared.locate(segment, &mut headers, offset)? };
+        let otherwise = if goes_whole { 0 } else { segment.tail().bytes.into() };
+        let position = found.as_ref().map_or(otherwise, |(at, _)| *at);
         let position = u32::try_from(position).unwrap_or(u32::MAX);
         let mut end = self.end_before(segment, &file, position)?;
         if let (None, Some((_, header))) = (end, &found) {

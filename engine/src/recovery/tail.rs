@@ -72,6 +72,11 @@ pub(super) fn look(file: &FileRef, position: u64, end: u64, next_offset: i64) ->
     }
 }
 
+/// True if whole records of another message format begin at `position`.
+pub(crate) fn is_other_format(file: &FileRef, position: u64, end: u64) -> bool {
+    matches!(other_format(&mut Headers::new(file, end), position, 0), Ok(Some(_)))
+}
+
 /// True if a byte of `[position, end)` is not zero.
 pub(super) fn has_content(file: &FileRef, position: u64, end: u64) -> io::Result<bool> {
     let mut buffer = vec![0; 256 << 10];
