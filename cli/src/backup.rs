@@ -32,7 +32,7 @@ impl Backup {
         // The engine keeps other processes out, and recovers the directory if it had crashed.
         let engine = match turns::is_taken(&dir) {
             true => None,
-            false => match turns::open(&crate::config(&dir), global) {
+            false => match turns::open_unchanged(&crate::config(&dir), global) {
                 Err(Failure::Engine(Error::ReadOnly { .. } | Error::Locked { .. })) => None,
                 opened => Some(opened?),
             },

@@ -60,7 +60,7 @@ fn memory(dir: &Path, global: &Global, out: &mut Output) -> Result<Exit, Failure
     if !dir.is_dir() {
         return Err(Error::NotFound { what: format!("data directory {}", dir.display()) }.into());
     }
-    let engine = turns::open(&Config::new(dir), global)?;
+    let engine = turns::open_unchanged(&Config::new(dir), global)?;
     let dormant = engine.memory()?;
     let partitions = engine.partitions()?.len();
     let open = engine.memory()?;

@@ -108,6 +108,10 @@ fn next_step(error: &Error) -> &'static str {
         Error::ReadOnly { .. } => {
             "mount it writable, or copy the directory; reading works as it is"
         }
+        Error::ClusterMember { .. } => {
+            "write through the cluster, or start its broker with its server.properties; consume, dump, verify, backup and recover \
+             work as it is. To use the directory alone from now on: loglane kafka leave DIR"
+        }
         Error::InvalidBatch { .. } => "the records were not stored; check the input",
         Error::TooLarge { .. } => "split the record, or lower --batch-bytes",
         Error::OffsetOutOfRange { .. } => "start within the range, or with --from-beginning",

@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod bootstrap;
+mod leave;
 
 use crate::Global;
 use crate::failure::{Exit, Failure};
@@ -31,6 +32,8 @@ const OTHERS: &str = "users, rules, quotas and settings of groups";
 pub(crate) enum Kafka {
     /// Hand the topics of a directory over to a new Kafka cluster, before its first start
     Adopt(Adopt),
+    /// Take the directory of a cluster's broker out of its cluster, so that other commands can write to it
+    Leave(leave::Leave),
 }
 
 /// A Kafka broker does not serve topics that its cluster does not know. This command writes the topics of a directory
@@ -60,6 +63,7 @@ impl Kafka {
     pub(crate) fn run(self, global: &Global, out: &mut Output) -> Result<Exit, Failure> {
         match self {
             Kafka::Adopt(command) => command.run(global, out),
+            Kafka::Leave(command) => command.run(global, out),
         }
     }
 }

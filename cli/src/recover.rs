@@ -36,7 +36,7 @@ impl Recover {
         let mut config = crate::config(&dir);
         // The end of a replica may be beyond the records that the cluster has agreed upon.
         config.partition.high_watermark = HighWatermark::SetByHost;
-        let engine = turns::open(&config, global)?;
+        let engine = turns::open_unchanged(&config, global)?;
         let names = engine.partition_names();
         let was_clean = engine.was_clean();
         let bytes = |name: &loglane::TopicPartition| log_bytes(&dir.join(name.to_string()));

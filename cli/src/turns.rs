@@ -12,7 +12,7 @@ use crate::Global;
 use crate::failure::Failure;
 use crate::locks::Locks;
 use crate::stop;
-use loglane::{Config, Engine, Error};
+use loglane::{Config, Engine, EngineOptions, Error, HighWatermark};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
@@ -65,7 +65,30 @@ pub(crate) fn open(config: &Config, global: &Global) -> Result<Engine, Failure> 
 
 /// Opens a directory, and waits for another process that has it.
 pub(crate) fn open_within(config: &Config, patience: &Patience) -> Result<Engine, Failure> {
-    retry(&config.dir, patience, || match Engine::open(config.clone()) {
+    open_with(&config.dir, &config.clone().into(), patience)
+}
+
+/// Opens a directory for a command that changes no record, which may therefore be that of a broker in a cluster.
+pub(crate) fn open_unchanged(config: &Config, global: &Global) -> Result<Engine, Failure> {
+    match open(config, global) {
+        Err(Failure::Engine(Error::ClusterMember { .. })) => {
+            let mut config = config.clone();
+            (config.retention_check_interval_ms, config.compaction_interval_ms) = (0, 0);
+            // The end of a replica may be beyond the records that are committed.
+            config.partition.high_watermark = HighWatermark::SetByHost;
+            let options = EngineOptions::from(config.clone()).cluster_member(true);
+            open_with(&config.dir, &options, &Patience::of(global))
+        }
+        opened => opened,
+    }
+}
+
+pub(crate) fn open_with(
+    dir: &Path,
+    options: &EngineOptions,
+    patience: &Patience,
+) -> Result<Engine, Failure> {
+    retry(dir, patience, || match Engine::open_with(options.clone()) {
         Err(Error::Locked { .. }) => Ok(None),
         opened => Ok(Some(opened?)),
     })
