@@ -243,3 +243,17 @@ fn a_directory_with_tiered_storage_or_of_a_larger_cluster_is_refused_and_stays_a
         assert_eq!(files(), before);
     }
 }
+
+#[test]
+fn the_directory_of_another_node_is_refused() {
+    let dir = of_kafka(&[], &[9]);
+    std::fs::write(dir.path().join("meta.properties"), "version=1\ncluster.id=c\nnode.id=9\n")
+        .unwrap();
+    for file in ["node.id=1", "broker.id=1"] {
+        let why = start(dir.path(), file, false).err().unwrap().to_string();
+        assert!(why.contains("belongs to node 9, not to node 1"), "{why}");
+    }
+    for file in ["node.id=9", ""] {
+        start(dir.path(), file, false).unwrap().stop().unwrap();
+    }
+}

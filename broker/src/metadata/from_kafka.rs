@@ -47,7 +47,7 @@ impl Takeover {
     /// Reads the directory, and changes nothing in it.
     ///
     /// # Errors
-    /// [`Error::Cluster`] if records of the directory are in tiered storage, or if it belongs to a larger cluster.
+    /// [`Error::Cluster`] if records of the directory are in tiered storage, or if it belongs to a larger cluster or another node.
     pub(crate) fn read(options: &Options) -> Result<Takeover, Error> {
         let (dir, metadata_dir) = (&options.dir, metadata_dir(options));
         let (files, remembered) = (files(metadata_dir)?, Remembered::read(dir)?);
@@ -55,6 +55,14 @@ impl Takeover {
         let cluster =
             (is_new || !remembered.exists()).then(|| Cluster::read(metadata_dir)).transpose()?;
         let id = node_id(options)?;
+        let is_stated =
+            ["node.id", "broker.id"].iter().any(|name| options.stated.contains_key(*name));
+        if is_stated && id != options.node_id {
+            return Err(Error::cluster(
+                format!("{} belongs to node {id}, not to node {}", dir.display(), options.node_id),
+                "set its node.id, or name another directory in log.dirs",
+            ));
+        }
         if let Some(cluster) = cluster.as_ref().filter(|_| is_new) {
             refuse_what_is_not_served(options, id, cluster)?;
         }
