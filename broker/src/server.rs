@@ -302,6 +302,7 @@ fn open_engine(
     config.shards = options.threads;
     config.open_files_max = Some(files);
     config.clock = Arc::clone(clock);
+    config.scrub_bytes_per_s = options.scrub_bytes_per_s();
     // Consumers see what is committed.
     config.partition.high_watermark = HighWatermark::SetByHost;
     if options.membership.is_some() {
@@ -310,6 +311,7 @@ fn open_engine(
     }
     // The threads that poll serve clients.
     let engine = engine_options(config, &options.topic_defaults)?.chores_thread(true);
+    let engine = engine.cluster_member(options.membership.is_some());
     let mut asked = options.engine_settings.iter();
     let engine = asked.try_fold(engine, |engine, (name, value)| engine.set(name, value))?;
     Ok(Arc::new(recovery::told_while(dir, || Engine::open_with(engine))?))

@@ -119,6 +119,8 @@ const ROWS: &[Row] = &[
         cleaner_rate, put_cleaner_rate),
     row("log.retention.check.interval.ms", Kind::Long(1), "The broker looks for old records to delete this often.",
         |o| o.engine("retention_check_interval_ms"), |o, v| o.set_engine("retention_check_interval_ms", v, 100..=DAY_MS)),
+    row("loglane.scrub.bytes.per.second", Kind::Long(0), "The broker checks all stored records for bit rot once a week, at this rate. With 0 it does not. In a cluster the default is 10000000, and damage is repaired from other replicas.",
+        |o| o.scrub_bytes_per_s().to_string(), |o, v| o.set_engine("scrub_bytes_per_s", v, 0..=u64::MAX)),
     row("max.connection.creation.rate", SOME, "The largest number of clients that may connect in a second, on average over ten seconds. Others wait. `listener.name.LISTENER.max.connection.creation.rate` is the limit of one listener.",
         |o| count(o.connections_rate_max), |o, v| put_count(&mut o.connections_rate_max, v)),
     row("max.connections", SOME, "The largest number of clients that are connected at the same time. Others wait until one leaves. The broker keeps some descriptors for partitions, so `ulimit -n` is a limit too. `listener.name.LISTENER.max.connections` is the limit of one listener.",

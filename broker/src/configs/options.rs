@@ -226,6 +226,13 @@ impl Options {
         })
     }
 
+    /// The rate of the scrubber. It pays to look for bit rot in replicas, which are repaired: their rate is enough for 6 TB a week.
+    pub(crate) fn scrub_bytes_per_s(&self) -> u64 {
+        let given =
+            self.engine_settings.get("scrub_bytes_per_s").and_then(|rate| rate.parse().ok());
+        given.unwrap_or(if self.membership.is_some() { 10_000_000 } else { 0 })
+    }
+
     /// Sets one that Kafka has as well; the engine's range may be smaller.
     pub(crate) fn set_engine(
         &mut self,
