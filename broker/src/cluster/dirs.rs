@@ -2,10 +2,10 @@
 
 #![forbid(unsafe_code)]
 
-use super::Node;
+use super::{Fault, Node};
 use crate::configs::Membership;
 use crate::error::Error;
-use loglane::{Engine, EventKind, Uuid};
+use loglane::{Engine, EventKind, TopicPartition, Uuid};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,7 +15,7 @@ pub(crate) struct Dir {
     pub(crate) engine: Arc<Engine>,
     /// It gets no new replicas while another directory can take them.
     pub(crate) is_cordoned: bool,
-    /// The first event of the engine that [`Dir::fault`] has not seen.
+    /// The first event of the engine that [`Dir::poll_damage`] has not seen.
     next_event: AtomicU64,
 }
 
@@ -51,25 +51,27 @@ impl Dir {
         Ok(dirs)
     }
 
-    /// Why the directory cannot serve its replicas any more, if that has happened since the last call.
-    pub(super) fn fault(&self) -> Option<String> {
-        use EventKind::{CallbackPanicked, PartitionFailed, PartitionSuspended};
+    /// The partitions in which damage may have been found since the last call.
+    ///
+    /// # Errors
+    /// If the directory cannot serve its replicas any more.
+    pub(super) fn poll_damage(&self) -> Result<Vec<TopicPartition>, Fault> {
+        use EventKind::{CallbackPanicked, DamageFound, PartitionFailed, PartitionSuspended};
         let read = self.engine.events(self.next_event.load(Ordering::Relaxed));
         self.next_event.store(read.next, Ordering::Relaxed);
-        let mut events = read.events.iter();
-        let event = events.find(|event| {
+        let failed = read.events.iter().find(|event| {
             matches!(event.kind, CallbackPanicked | PartitionFailed | PartitionSuspended)
-        })?;
-        Some(format!(
-            "{} has failed, so other brokers have to take over: {}",
-            self.engine.dir().display(),
-            event.text
-        ))
+        });
+        if let Some(event) = failed {
+            let (dir, why) = (self.engine.dir().display(), &event.text);
+            return Err(Fault(format!(
+                "{dir} has failed, so other brokers have to take over: {why}"
+            )));
+        }
+        if read.dropped > 0 {
+            return Ok(self.engine.partition_names());
+        }
+        let damaged = read.events.iter().filter(|event| event.kind == DamageFound);
+        Ok(damaged.filter_map(|event| event.partition.clone()).collect())
     }
-}
-
-/// The epoch of the last registration, if all directories were closed cleanly in it.
-pub(super) fn previous_epoch(dirs: &[Arc<Dir>]) -> Option<i64> {
-    let epoch = dirs.first()?.engine.broker_epoch();
-    epoch.filter(|_| dirs.iter().all(|dir| dir.engine.broker_epoch() == epoch))
 }

@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `node.rs` | which node of which cluster the directory is of |
 //! | `dirs.rs`, `placing.rs` | the directories of `log.dirs`, and which replica is in which |
+//! | `last_run.rs` | whether the directories have lost records since the last registration |
 //! | `connection.rs`, `stream.rs` | a connection to another node |
 //! | `controllers.rs` | which controller is active, and how requests reach it |
 //! | `log/` | the metadata log, with its snapshots |
@@ -42,6 +43,7 @@ mod follower;
 mod forward;
 mod heart;
 pub(crate) mod image;
+mod last_run;
 mod log;
 mod markers;
 mod node;
@@ -65,7 +67,7 @@ pub(crate) use image::{Image, Published};
 pub(crate) use markers::Marking;
 pub(crate) use node::Node;
 pub(crate) use registration::FEATURES;
-pub(crate) use replicas::{Entrant, Replica, Replicas};
+pub(crate) use replicas::{AtDamage, Entrant, LogEnd, Replica, Replicas};
 pub(crate) use wanted::{creation, log_creation};
 
 use crate::Options;
@@ -80,6 +82,7 @@ use couriers::Lone;
 use fetchers::{Fetchers, Replication};
 use forward::Forwarder;
 use heart::{Beats, Wish};
+use last_run::LastRun;
 use log::{Applied, Log};
 use loglane::Engine;
 use loglane::Uuid;
@@ -119,6 +122,7 @@ pub(crate) struct Member {
     /// Asks the controller what only it can answer.
     pub(crate) forwarder: Forwarder,
     fetchers: Arc<Fetchers>,
+    last_run: LastRun,
     image: Arc<Published>,
     controllers: Arc<Controllers>,
     running: Running,
@@ -141,6 +145,7 @@ impl Member {
         let node = Arc::new(Node::read(&options.dir, options.node_id)?);
         let dirs = Dir::read_all(&node, engines, membership)?;
         let end = End::new(options.gives_up.clone());
+        let last_run = LastRun::recover(&dirs, &node, &end)?;
         let known = membership.controllers.clone();
         let controllers = Arc::new(Controllers::new(known, way(&membership.outgoing)?, &end));
         let to_brokers = way(&membership.to_brokers)?;
@@ -151,10 +156,15 @@ impl Member {
         let log = Log::new(&node, &controllers, follower, &applied);
         running.start("loglane-metadata", move || log.run())?;
         let mut line = Line::new(&controllers);
+        let request = registration::request(&node, membership, endpoints)
+            .with_previous_broker_epoch(last_run.broker_epoch.unwrap_or(-1))
+            .with_log_dirs(dirs.iter().map(|dir| dir.id).collect());
         let registered =
-            registration::register(&mut line, &controllers, &node, membership, endpoints, &dirs);
+            registration::register(&mut line, &controllers, &node, membership, &request);
         let broker_epoch = registered.map_err(|error| running.reason().unwrap_or(error))?;
-        engines.iter().for_each(|engine| engine.set_broker_epoch(broker_epoch));
+        for engine in engines {
+            engine.join_cluster(&node.cluster, node.id, broker_epoch)?;
+        }
         let beats = Beats {
             heart: Arc::clone(&running.heart),
             line,
@@ -198,6 +208,7 @@ impl Member {
             of_leaders: Arc::new(of_leaders),
             lone: Couriers::new(&replication, threads),
             fetchers,
+            last_run,
             image,
             controllers,
             forwarder,
@@ -214,15 +225,15 @@ impl Member {
     ) -> Result<(), Error> {
         let (replicas, fetchers) = (Arc::clone(&self.replicas), Arc::clone(&self.fetchers));
         let (asks, end) = (Arc::clone(&self.of_leaders), self.running.end.clone());
+        let last_run = self.last_run.clone();
         self.running.start("loglane-replicas", move || {
-            let (mut placing, controller) =
-                (placing::Placing::new(replicas.me()), Arc::clone(&asks));
+            let controller = Arc::clone(&asks);
+            let assign = move |request, asked| controller.ask_as_broker(request, |_| drop(asked));
             let ask = Box::new(move |request, then| asks.ask_as_broker(request, then));
             let mut before = Arc::<Image>::default();
-            replicas.run(&fetchers, ask, &end, |image| {
+            replicas.run(&fetchers, (ask, Box::new(assign)), last_run, &end, |image| {
                 let before = std::mem::replace(&mut before, Arc::clone(image));
                 changed(&catalog::update(&topics, &replicas, &before, image));
-                placing.look(image, &replicas, &controller);
             })
         })
     }

@@ -1,10 +1,11 @@
-//! AssignReplicasToDirs: tells the controllers which directory has a replica. They elect no replica in a directory that the broker does not
-//! have, such as that of a disk that was replaced.
+//! AssignReplicasToDirs: tells the controllers which directory has a replica (Kafka: `AssignmentsManager`).
+//!
+//! This is also how a single replica goes offline. If it is assigned to a directory that the broker does not have, the controller
+//! removes it from the ISR, elects another leader, and does not elect it until it is assigned to a real one again
+//! (`ReplicationControlManager.handleAssignReplicasToDirs`).
 
 #![forbid(unsafe_code)]
 
-use super::forward::Forwarder;
-use super::{Image, Replicas};
 use loglane::Uuid;
 use loglane_protocol::messages::assign_replicas_to_dirs_request::{
     DirectoryData, PartitionData, TopicData,
@@ -16,44 +17,35 @@ use std::time::{Duration, Instant};
 
 /// Controllers take no more partitions in one request.
 const PARTITIONS_MAX: usize = 2_250;
-/// The metadata is compared with the directories at most this often.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The time between two requests, in which the metadata shows what the first one has changed.
+const RETRY_BACKOFF: Duration = Duration::from_millis(400);
+
+/// Sends a request to the controller, and drops the second argument when it is answered or has failed.
+pub(crate) type Assign = Box<dyn Fn(AssignReplicasToDirsRequest, Arc<()>) + Send>;
 
 pub(super) struct Placing {
     me: (BrokerId, i64),
+    assign: Assign,
     due: Instant,
     /// A request that waits for its answer has a clone.
     asked: Arc<()>,
 }
 
 impl Placing {
-    pub(super) fn new(me: (BrokerId, i64)) -> Placing {
-        Placing { me, due: Instant::now(), asked: Arc::default() }
+    pub(super) fn new(me: (BrokerId, i64), assign: Assign) -> Placing {
+        Placing { me, assign, due: Instant::now(), asked: Arc::default() }
     }
 
-    /// Tells the controllers of replicas that the metadata has elsewhere. If the request fails, the next look finds them again.
-    pub(super) fn look(&mut self, image: &Image, replicas: &Replicas, controller: &Forwarder) {
-        if Instant::now() < self.due || Arc::strong_count(&self.asked) > 1 {
+    /// Sends directories for partitions, unless the last request is too recent. The caller repeats them until the metadata has them.
+    pub(super) fn send(&mut self, wanted: &[(Uuid, (Uuid, i32))]) {
+        if wanted.is_empty() || Instant::now() < self.due || Arc::strong_count(&self.asked) > 1 {
             return;
         }
-        self.due = Instant::now() + LOOK_EVERY;
-        let misplaced = replicas.all().into_iter().filter(|replica| {
-            let topic = image.topics.by_id(&replica.topic_id);
-            let known = topic
-                .and_then(|topic| topic.partitions.get(&replica.number)?.directory_of(self.me.0));
-            known.is_some_and(|known| known != replica.dir.id)
-        });
+        self.due = Instant::now() + RETRY_BACKOFF;
         let mut dirs: BTreeMap<Uuid, BTreeMap<Uuid, Vec<PartitionData>>> = BTreeMap::new();
-        for replica in misplaced.take(PARTITIONS_MAX) {
-            let partition = PartitionData::default().with_partition_index(replica.number);
-            dirs.entry(replica.dir.id)
-                .or_default()
-                .entry(replica.topic_id)
-                .or_default()
-                .push(partition);
-        }
-        if dirs.is_empty() {
-            return;
+        for (dir, (topic, number)) in wanted.iter().take(PARTITIONS_MAX) {
+            let partition = PartitionData::default().with_partition_index(*number);
+            dirs.entry(*dir).or_default().entry(*topic).or_default().push(partition);
         }
         let dirs = dirs.into_iter().map(|(id, topics)| {
             let topics = topics
@@ -65,7 +57,6 @@ impl Placing {
             .with_broker_id(self.me.0)
             .with_broker_epoch(self.me.1)
             .with_directories(dirs.collect());
-        let asked = Arc::clone(&self.asked);
-        controller.ask_as_broker(request, move |_| drop(asked));
+        (self.assign)(request, Arc::clone(&self.asked));
     }
 }

@@ -3,17 +3,18 @@
 #![forbid(unsafe_code)]
 
 use super::connection::Abilities;
-use super::controllers::{Controllers, Line};
-use super::dirs::{Dir, previous_epoch};
+use super::controllers::{Controllers, FromController, Line};
 use super::{LOOK, Node};
 use crate::configs::Membership;
 use crate::endpoint::Endpoint;
 use crate::error::Error;
 use loglane::Uuid;
 use loglane_protocol::messages::broker_registration_request::{Feature, Listener};
-use loglane_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
+use loglane_protocol::messages::{
+    ApiVersionsRequest, ApiVersionsResponse, BrokerHeartbeatRequest, BrokerRegistrationRequest,
+};
 use loglane_protocol::{Request, ResponseError as Code, StrBytes};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -35,47 +36,46 @@ const LATER: &str = "use controllers of Apache Kafka 4.3 or later";
 /// A refused registration is tried again after this time, if it may be accepted then.
 const RETRY: Duration = Duration::from_millis(250);
 
-/// Registers, and gives the epoch of the broker. While the controllers wait for heartbeats of the last start, this waits too. It names the
-/// epoch of the last registration, if the broker has lost nothing since: its replicas may lead then.
+impl FromController for ApiVersionsResponse {
+    fn code(&self) -> i16 {
+        self.error_code
+    }
+}
+
+/// Registers, and gives the epoch of the broker. While the controllers wait for heartbeats of the last start, this waits too.
 pub(super) fn register(
     line: &mut Line,
     controllers: &Controllers,
     node: &Node,
     membership: &Membership,
-    endpoints: &[Arc<Endpoint>],
-    dirs: &[Arc<Dir>],
+    request: &BrokerRegistrationRequest,
 ) -> Result<i64, Error> {
-    let request = request(node, membership, endpoints)
-        .with_previous_broker_epoch(previous_epoch(dirs).unwrap_or(-1))
-        .with_log_dirs(dirs.iter().map(|dir| dir.id).collect());
     let until = Instant::now() + membership.registration_timeout;
+    let versions = ApiVersionsRequest::default()
+        .with_client_software_name(StrBytes::from_static_str("loglane"))
+        .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
     let mut told = false;
     loop {
-        let response = line.call(&request, until).map_err(|why| match why.kind() {
-            ErrorKind::Unsupported => Error::cluster(why.to_string(), LATER),
-            _ => {
-                let help = match why.kind() {
-                    ErrorKind::PermissionDenied => {
-                        "look at sasl.mechanism.controller.protocol, and at sasl.jaas.config of the controllers' listener"
-                    }
-                    ErrorKind::InvalidData => {
-                        "look at controller.listener.names, and at the certificates in ssl.truststore.location"
-                    }
-                    _ => "start the controllers, or name them in controller.quorum.bootstrap.servers",
-                };
-                Error::cluster(format!("no controller has registered this broker: {why}"), help)
-            }
-        })?;
-        let abilities = controllers.abilities();
-        let heartbeats = abilities.apis.get(&BrokerHeartbeatRequest::KEY);
-        if heartbeats.is_none_or(|versions| versions.max < CORDONS) {
+        // A registration replaces the one before it, which costs the broker its place in the ELR. So an old controller gets none.
+        let apis = line.call(&versions, until).map_err(unanswered)?.api_keys;
+        let heartbeats = apis.iter().find(|api| api.api_key == BrokerHeartbeatRequest::KEY);
+        if heartbeats.is_none_or(|versions| versions.max_version < CORDONS) {
             let why = "the controllers do not know which directories take no partitions";
             return Err(Error::cluster(why, LATER));
         }
+        let response = line.call(request, until).map_err(unanswered)?;
+        let abilities = controllers.abilities();
         let code = response.error_code;
         if code == 0 {
             let (id, epoch) = (node.id, response.broker_epoch);
-            tracing::info!(id, epoch, cluster = node.cluster, "registered with the controllers");
+            let previous_epoch = request.previous_broker_epoch;
+            tracing::info!(
+                id,
+                epoch,
+                previous_epoch,
+                cluster = node.cluster,
+                "registered with the controllers"
+            );
             return Ok(epoch);
         }
         if let Some(refusal) = refusal(code, node, &abilities, controllers) {
@@ -101,7 +101,22 @@ pub(super) fn register(
     }
 }
 
-fn request(
+fn unanswered(why: io::Error) -> Error {
+    let help = match why.kind() {
+        ErrorKind::Unsupported => return Error::cluster(why.to_string(), LATER),
+        ErrorKind::PermissionDenied => {
+            "look at sasl.mechanism.controller.protocol, and at sasl.jaas.config of the controllers' listener"
+        }
+        ErrorKind::InvalidData => {
+            "look at controller.listener.names, and at the certificates in ssl.truststore.location"
+        }
+        _ => "start the controllers, or name them in controller.quorum.bootstrap.servers",
+    };
+    Error::cluster(format!("no controller has registered this broker: {why}"), help)
+}
+
+/// A registration without what the directories say.
+pub(super) fn request(
     node: &Node,
     membership: &Membership,
     endpoints: &[Arc<Endpoint>],

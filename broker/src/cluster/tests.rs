@@ -45,6 +45,13 @@ type Script = dyn Fn(Asked) -> BytesMut + Send + Sync;
 
 /// A controller that lasts as long as the process.
 pub(super) fn controller(script: impl Fn(Asked) -> BytesMut + Send + Sync + 'static) -> Address {
+    controller_with(abilities, script)
+}
+
+fn controller_with(
+    abilities: fn() -> ApiVersionsResponse,
+    script: impl Fn(Asked) -> BytesMut + Send + Sync + 'static,
+) -> Address {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     let script: Arc<Script> = Arc::new(script);
@@ -52,13 +59,17 @@ pub(super) fn controller(script: impl Fn(Asked) -> BytesMut + Send + Sync + 'sta
         for socket in listener.incoming() {
             let script = Arc::clone(&script);
             // It ends with the connection.
-            std::thread::spawn(move || serve(&mut socket.unwrap(), &*script));
+            std::thread::spawn(move || serve(&mut socket.unwrap(), abilities, &*script));
         }
     });
     ("127.0.0.1".to_owned(), port)
 }
 
-fn serve(socket: &mut TcpStream, script: &Script) -> Option<()> {
+fn serve(
+    socket: &mut TcpStream,
+    abilities: fn() -> ApiVersionsResponse,
+    script: &Script,
+) -> Option<()> {
     loop {
         let mut size = [0; 4];
         socket.read_exact(&mut size).ok()?;
@@ -93,6 +104,7 @@ pub(super) fn written<M: Message>(message: &M, version: i16) -> BytesMut {
 fn abilities() -> ApiVersionsResponse {
     let apis = [
         (ApiKey::Fetch, 18),
+        (ApiKey::ApiVersions, 4),
         (ApiKey::Envelope, 0),
         (ApiKey::FetchSnapshot, 1),
         (ApiKey::ListOffsets, 11),
@@ -409,7 +421,7 @@ fn registered(answers: &[Code]) -> Result<i64, Error> {
     }));
     let membership =
         Membership { registration_timeout: Duration::from_secs(1), ..Membership::default() };
-    register(&mut Line::new(&controllers), &controllers, &node(), &membership, &[], &[])
+    register(&mut Line::new(&controllers), &controllers, &node(), &membership, &Default::default())
 }
 
 #[test]
@@ -423,6 +435,25 @@ fn a_registration_waits_for_the_end_of_the_last_one_and_says_why_it_is_refused()
         let why = registered(answers).unwrap_err().to_string();
         assert!(why.contains(says), "{why}");
     }
+}
+
+#[test]
+fn a_controller_that_is_too_old_gets_no_registration() {
+    let old = || {
+        let mut abilities = abilities();
+        let mut apis = abilities.api_keys.iter_mut();
+        apis.find(|api| api.api_key == ApiKey::BrokerHeartbeat as i16).unwrap().max_version = 1;
+        abilities
+    };
+    let (tell, asked) = channel();
+    let controllers = led_by(&controller_with(old, move |(key, version, _)| {
+        tell.send(key).unwrap();
+        written(&BrokerRegistrationResponse::default(), version)
+    }));
+    let (line, membership) = (&mut Line::new(&controllers), Membership::default());
+    let refused = register(line, &controllers, &node(), &membership, &Default::default());
+    assert!(refused.unwrap_err().to_string().contains("4.3 or later"));
+    assert_eq!(asked.try_recv().ok(), None);
 }
 
 /// The thread of heartbeats for a controller that gives these answers. `true`: all that the broker wants is granted.

@@ -180,7 +180,7 @@ impl Fetch {
         let mut look = |wanted: &Wanted| {
             let found = match &wanted.partition {
                 Ok(partition) => match &wanted.source {
-                    None => self.find(wanted, partition, left, has_some)?,
+                    None => self.find(wanted, wanted.from, partition, left, has_some)?,
                     Some(source) => self.find_at(wanted, source, partition, left, has_some)?,
                 },
                 Err(code) => wanted.failed(*code),
@@ -200,6 +200,7 @@ impl Fetch {
     fn find(
         &self,
         wanted: &Wanted,
+        from: Offset,
         partition: &Partition,
         left: u64,
         has_some: bool,
@@ -209,11 +210,11 @@ impl Fetch {
         let options = FetchOptions { max_bytes, isolation, ..Default::default() };
         let fetched = match self.may_wait {
             // An event loop sends them, and would wait for the disk.
-            true => partition.fetch(wanted.from, &options).and_then(|lease| {
+            true => partition.fetch(from, &options).and_then(|lease| {
                 lease.read_ahead()?;
                 Ok(Some(lease))
             }),
-            false => partition.try_fetch(wanted.from, &options),
+            false => partition.try_fetch(from, &options),
         };
         let lease = match fetched {
             Ok(lease) => lease?,

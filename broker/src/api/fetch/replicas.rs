@@ -9,7 +9,7 @@ use super::{Fetch, Found, Session, Wanted};
 use crate::api::member::{may, member};
 use crate::api::{Api, Request, Unreadable};
 use crate::broker::Broker;
-use crate::cluster::{Member, Replica};
+use crate::cluster::{AtDamage, LogEnd, Member, Replica};
 use crate::net::Answer;
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
@@ -130,6 +130,10 @@ fn find(
         may(member, access, Operation::Read, key)?;
     }
     let replica = member.replicas.find(key, asked.partition)?;
+    if let Reader::Follower { id, .. } = reader {
+        let end = LogEnd { epoch: asked.last_fetched_epoch, offset: asked.fetch_offset };
+        replica.note_log_end(id, asked.current_leader_epoch, end);
+    }
     let epoch = match reader {
         Reader::Consumer { may_read_followers: true, .. } => {
             replica.leads_or_follows(asked.current_leader_epoch)
@@ -165,7 +169,21 @@ impl Fetch {
         if let Some(data) = self.without_records(wanted, source, partition) {
             return Some(Found { data, lease: None });
         }
-        let mut found = self.find(wanted, partition, left, has_some)?;
+        let mut from = wanted.from;
+        let mut found = self.find(wanted, from, partition, left, has_some)?;
+        while found.data.error_code == Code::CorruptMessage.code() {
+            match source.replica.at_damage(from) {
+                (AtDamage::Retry, _) => return Some(wanted.failed(Code::NotLeaderOrFollower)),
+                // A consumer must not get past the high watermark.
+                (AtDamage::Skip, behind)
+                    if self.is_follower || behind <= partition.high_watermark() =>
+                {
+                    from = behind;
+                }
+                (AtDamage::Skip | AtDamage::Refuse, _) => break,
+            }
+            found = self.find(wanted, from, partition, left, has_some)?;
+        }
         // The next leader may have cut off what was just read.
         let is_stale = source.replica.leads_or_follows(source.epoch).is_err();
         // A follower may lack records that the leader has, and the consumer would reset its offset.

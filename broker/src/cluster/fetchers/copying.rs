@@ -8,6 +8,8 @@ use loglane::{AppendInfo, Pending};
 use loglane::{Durability, Error, LeaderEpoch, Offset, Partition, Result};
 use loglane_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 
+const MAGIC_POSITION: usize = 16;
+
 /// How a replica stands after an answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Copied {
@@ -63,6 +65,30 @@ pub(super) fn finish(log: &Partition, epoch: i32, data: &PartitionData) -> Resul
     })
 }
 
+/// Whether the leader's records begin above the offset that was asked for.
+pub(super) fn skips(from: Offset, data: &PartitionData) -> bool {
+    let first = BatchHeader::read(data.records.as_deref().unwrap_or_default());
+    first.is_ok_and(|first| first.base_offset > from.0)
+}
+
+/// Why the first batch of an answer is [`Copied::Unusable`].
+pub(super) fn why_unusable(epoch: i32, data: &PartitionData) -> String {
+    let records = data.records.as_deref().unwrap_or_default();
+    // A message of an old format may be shorter than the header of a batch. All formats have their number in the same place.
+    match (records.get(MAGIC_POSITION), BatchHeader::read(records)) {
+        (Some(magic @ (0 | 1)), _) => {
+            format!(
+                "the leader has records of message format {magic}, from before Kafka 0.11, and only format 2 is supported"
+            )
+        }
+        (_, Err(fault)) => format!("the leader sends no record batch: {fault}"),
+        (_, Ok(first)) if first.leader_epoch > epoch => {
+            format!("the leader of epoch {epoch} sends a batch of epoch {}", first.leader_epoch)
+        }
+        (_, Ok(_)) => "the leader sends only a part of a batch".to_owned(),
+    }
+}
+
 /// The batches that come whole, up to the first one of a later epoch: what is before that one may have changed since the fetch was sent, and
 /// only the next fetch finds out (KAFKA-18723).
 fn usable(records: &Bytes, epoch: i32) -> Bytes {
@@ -89,7 +115,10 @@ fn cut(log: &Partition, leader: &EpochEndOffset) -> Result<()> {
 pub(super) fn cut_to(log: &Partition, to: Offset) -> Result<()> {
     let (partition, end) = (log.name(), log.log_end_offset());
     let to = to.min(end);
-    if to < end {
+    if to < log.high_watermark() {
+        let high_watermark = log.high_watermark().0;
+        tracing::warn!(%partition, from = end.0, to = to.0, high_watermark, "truncating committed records that the leader lacks, as after an unclean election");
+    } else if to < end {
         tracing::info!(%partition, from = end.0, to = to.0, "the leader has other records, so the end of the log is cut off");
     }
     match to < log.log_start_offset() {

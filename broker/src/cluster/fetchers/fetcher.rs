@@ -6,8 +6,9 @@ use super::Replication;
 use super::copying::{self, Copied};
 use crate::cluster::connection::{Address, Connection};
 use crate::cluster::controllers::{RETRY, later};
-use crate::cluster::replicas::Replica;
+use crate::cluster::replicas::{FetchMode, Replica};
 use crate::sync::{Condvar, Mutex};
+use loglane::format::Batch;
 use loglane::{Error, LeaderEpoch, Offset, Partition, Pending, Uuid};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -15,6 +16,7 @@ use loglane_protocol::messages::fetch_response::PartitionData;
 use loglane_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use loglane_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
 use std::collections::HashMap;
+use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -29,6 +31,10 @@ const BYTES_MAX: i32 = 10 << 20;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// What keeps a leader from being followed is told this often.
 const TELL_EVERY: Duration = Duration::from_secs(10);
+
+/// A replica that gets no records is logged after this time, which brokers may need to agree on the metadata, and then this often.
+const STALL_TIME: Duration = Duration::from_secs(5);
+const STALL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What ListOffsets has in place of a time for the two ends of a log.
 const LATEST: i64 = -1;
@@ -63,12 +69,16 @@ struct Wanted {
     /// It is not asked for before this time, and after a further failure not for this long.
     due: Instant,
     pause: Duration,
+    /// It gets no records, and that is logged at this time.
+    warn_at: Option<Instant>,
 }
 
 /// A replica that is asked for, from this offset on.
 struct Asked {
     wanted: Wanted,
     from: Offset,
+    /// Its log is damaged at that offset, and it only wants to know whether the leader has the records.
+    is_probe: bool,
     /// A limit holds for it.
     is_throttled: bool,
 }
@@ -87,6 +97,7 @@ impl Fetcher {
             turn: 0,
             due: Instant::now(),
             pause: RETRY,
+            warn_at: None,
         };
         state.wanted.insert((replica.topic_id, replica.number), wanted);
         self.changed.notify_all();
@@ -115,13 +126,21 @@ impl Fetcher {
             if since.elapsed() > TELL_EVERY && told.is_none_or(|told| told.elapsed() > TELL_EVERY) {
                 told = Some(Instant::now());
                 let (broker, seconds) = (self.leader.0, since.elapsed().as_secs());
-                tracing::warn!(broker, %why, seconds, "the records of another broker cannot be copied");
+                let (partition, partitions) = self.example();
+                tracing::warn!(broker, %why, seconds, partition, partitions, "fetches from the leader fail; retrying");
             }
             if on.end.pause(pause) {
                 return;
             }
             pause = later(pause);
         }
+    }
+
+    /// One of the partitions that follow this leader, and their number.
+    fn example(&self) -> (String, usize) {
+        let state = self.state.lock();
+        let first = state.wanted.values().map(|wanted| wanted.replica.log.name()).min();
+        (first.map(ToString::to_string).unwrap_or_default(), state.wanted.len())
     }
 
     /// Waits until there are replicas to ask for. `None` at the end.
@@ -137,6 +156,7 @@ impl Fetcher {
             let waits = |wanted: &Wanted| {
                 let Replica { topic, number, .. } = &*wanted.replica;
                 is_used_up && wanted.is_behind && on.throttle.is_for(&image, topic, *number)
+                    || wanted.replica.fetch_mode() == FetchMode::Paused
             };
             let due = state.wanted.values().filter(|wanted| wanted.due <= now && !waits(wanted));
             let mut due: Vec<Wanted> = due.cloned().collect();
@@ -176,24 +196,25 @@ impl Fetcher {
                     on.throttle.use_up(data.records.as_ref().map_or(0, |records| records.len()));
                 }
                 match data.error_code {
+                    0 if asked.is_probe => self.probed(asked, data),
                     0 => started.extend(asked.change(|log| {
-                        (&asked.wanted, data, copying::start(log, asked.wanted.epoch, data))
+                        (asked, data, copying::start(log, asked.wanted.epoch, data))
                     })),
                     code => failed.push((asked, code)),
                 }
             }
         }
-        for (wanted, data, append) in started {
+        for (asked, data, append) in started {
             match append.and_then(|append| append.map(|append| wait(on, append)).transpose()) {
-                Ok(_) => self.finish(wanted, data),
-                Err(error) => self.failed(wanted, &error),
+                Ok(_) => self.finish(asked, data),
+                Err(error) => self.failed(&asked.wanted, &error),
             }
         }
         for (asked, code) in failed {
             match code == Code::OffsetOutOfRange.code() {
                 true => self.find_place(on, connection, asked)?,
                 // Most often one of both brokers has not read the metadata yet.
-                false => self.postpone(&asked.wanted, code),
+                false => self.refused(asked, code),
             }
         }
         Ok(())
@@ -204,41 +225,71 @@ impl Fetcher {
         let image = on.image.load();
         let flushes = due.into_iter().map(|wanted| {
             let log = &wanted.replica.log;
-            let from = log.log_end_offset();
-            let flush = (log.durable_offset() < from).then(|| log.start_flush());
-            (wanted, from, flush)
+            let (from, is_probe) = match wanted.replica.fetch_mode() {
+                FetchMode::Probe(damage) => (damage.max(log.log_start_offset()), true),
+                FetchMode::Append | FetchMode::Paused => (log.log_end_offset(), false),
+            };
+            let flush = (!is_probe && log.durable_offset() < from).then(|| log.start_flush());
+            (wanted, from, is_probe, flush)
         });
         let flushes: Vec<_> = flushes.collect();
-        let durable = flushes.into_iter().filter_map(|(wanted, from, flush)| {
+        let durable = flushes.into_iter().filter_map(|(wanted, from, is_probe, flush)| {
             if let Some(Err(error)) = flush.map(|flush| wait(on, flush?)) {
                 self.failed(&wanted, &error);
                 return None;
             }
             let Replica { topic, topic_id, number, .. } = &*wanted.replica;
             let is_throttled = wanted.is_behind && on.throttle.is_for(&image, topic, *number);
-            Some(((*topic_id, *number), Asked { from, is_throttled, wanted }))
+            Some(((*topic_id, *number), Asked { from, is_probe, is_throttled, wanted }))
         });
         durable.collect()
     }
 
     /// Notes how a replica stands when the leader's records are on disk.
-    fn finish(&self, wanted: &Wanted, data: &PartitionData) {
-        match wanted
-            .replica
-            .while_following(wanted.epoch, |log| copying::finish(log, wanted.epoch, data))
-        {
+    fn finish(&self, asked: &Asked, data: &PartitionData) {
+        let Wanted { replica, epoch, .. } = &asked.wanted;
+        let finished = replica.while_following(*epoch, |log| {
+            let copied = copying::finish(log, *epoch, data)?;
+            if data.diverging_epoch.epoch < 0 {
+                let has_caught_up = log.log_end_offset().0 >= data.high_watermark;
+                replica.copied(has_caught_up, copying::skips(asked.from, data));
+            }
+            Ok(copied)
+        });
+        match finished {
             // It does not follow this leader any more.
             None => {}
-            Some(Ok(Copied::Unusable)) => self.postpone(wanted, 0),
-            Some(Ok(copied)) => self.note(wanted, |known, turn| {
-                known.pause = RETRY;
+            Some(Ok(Copied::Unusable)) => {
+                self.postpone(asked, &copying::why_unusable(*epoch, data))
+            }
+            Some(Ok(copied)) => self.note(&asked.wanted, |known, turn| {
+                (known.pause, known.warn_at) = (RETRY, None);
                 if let Copied::Some { is_behind } = copied {
                     (known.turn, known.is_behind) = (turn, is_behind);
                 } else {
                     known.is_behind = false;
                 }
             }),
-            Some(Err(error)) => self.failed(wanted, &error),
+            Some(Err(error)) => self.failed(&asked.wanted, &error),
+        }
+    }
+
+    /// The leader has answered for the offset at which this replica is damaged. If its own records there are no better, the replica
+    /// keeps all that it has.
+    fn probed(&self, asked: &Asked, data: &PartitionData) {
+        let Wanted { replica, epoch, .. } = &asked.wanted;
+        let records = data.records.as_deref().unwrap_or_default();
+        let is_uncommitted = data.diverging_epoch.epoch >= 0 || data.high_watermark <= asked.from.0;
+        match Batch::check(records) {
+            Err(_) if records.is_empty() && !is_uncommitted => {
+                self.postpone(asked, &"the leader sends no records for the damaged offset");
+            }
+            Err(fault) if !is_uncommitted => self.postpone(asked, &fault),
+            _ => {
+                if let Err(error) = replica.discard_damage(*epoch) {
+                    self.failed(&asked.wanted, &error);
+                }
+            }
         }
     }
 
@@ -251,23 +302,29 @@ impl Fetcher {
     ) -> io::Result<()> {
         let mut list = |time| match list(on, connection, &asked.wanted, time) {
             Ok(Err(code)) => {
-                self.postpone(&asked.wanted, code);
+                self.refused(asked, code);
                 Ok(None)
             }
             listed => listed.map(Result::ok),
         };
         let Some(end) = list(LATEST)? else { return Ok(()) };
-        let changed = if end < asked.from {
+        let Wanted { replica, epoch, .. } = &asked.wanted;
+        let changed = if end < asked.from && asked.is_probe {
+            Some(replica.discard_damage(*epoch))
+        } else if end < asked.from {
             asked.change(|log| copying::cut_to(log, end))
         } else {
             let Some(start) = list(EARLIEST)? else { return Ok(()) };
             if start <= asked.from {
-                self.postpone(&asked.wanted, Code::OffsetOutOfRange.code());
+                self.refused(asked, Code::OffsetOutOfRange.code());
                 return Ok(());
             }
-            let (partition, from) = (asked.wanted.replica.log.name(), asked.from.0);
-            tracing::info!(%partition, from, to = start.0, "the leader has deleted what this replica lacks, so the replica begins anew");
-            asked.change(|log| log.reset(start).map(drop))
+            let (partition, from) = (replica.log.name(), asked.from.0);
+            tracing::info!(%partition, from, to = start.0, "the leader has deleted what this replica lacks; moving the log start to the leader's");
+            match asked.is_probe {
+                true => Some(replica.delete_damage(*epoch, start)),
+                false => asked.change(|log| log.reset(start).map(drop)),
+            }
         };
         if let Some(Err(error)) = changed {
             self.failed(&asked.wanted, &error);
@@ -275,14 +332,34 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Asks for a replica later.
-    fn postpone(&self, wanted: &Wanted, code: i16) {
-        let partition = wanted.replica.log.name();
-        tracing::debug!(%partition, code, "the leader gives no records");
-        self.note(wanted, |known, _| {
-            known.due = Instant::now() + known.pause;
+    fn refused(&self, asked: &Asked, code: i16) {
+        match Code::try_from_code(code) {
+            Some(name) => self.postpone(asked, &format_args!("the leader answers {name:?}")),
+            None => self.postpone(asked, &format_args!("the leader answers with error {code}")),
+        }
+    }
+
+    /// Asks for a replica later, and says why if that goes on.
+    fn postpone(&self, asked: &Asked, why: &dyn Display) {
+        let (now, mut is_stalled) = (Instant::now(), false);
+        self.note(&asked.wanted, |known, _| {
+            known.due = now + known.pause;
             known.pause = later(known.pause);
+            is_stalled = *known.warn_at.get_or_insert(now + STALL_TIME) <= now;
+            if is_stalled {
+                known.warn_at = Some(now + STALL_LOG_INTERVAL);
+            }
         });
+        let (partition, leader) = (asked.wanted.replica.log.name(), self.leader.0);
+        let offset = asked.from.0;
+        match is_stalled {
+            true => {
+                tracing::warn!(%partition, leader, offset, %why, "the follower cannot go on; retrying")
+            }
+            false => {
+                tracing::debug!(%partition, leader, offset, %why, "the leader gives no records")
+            }
+        }
     }
 
     /// The replica cannot go on by itself.
@@ -338,11 +415,15 @@ fn request<'a>(on: &Replication, asked: impl Iterator<Item = &'a Asked>) -> Fetc
     });
     let partition = |one: &&Asked| {
         let Wanted { replica, epoch, .. } = &one.wanted;
+        let last_epoch = match one.is_probe {
+            true => replica.log.leader_epoch_at(Offset(one.from.0 - 1)),
+            false => replica.log.leader_epoch(),
+        };
         FetchPartition::default()
             .with_partition(replica.number)
             .with_current_leader_epoch(*epoch)
             .with_fetch_offset(one.from.0)
-            .with_last_fetched_epoch(replica.log.leader_epoch().map_or(-1, |LeaderEpoch(e)| e))
+            .with_last_fetched_epoch(last_epoch.map_or(-1, |LeaderEpoch(epoch)| epoch))
             .with_log_start_offset(replica.log.log_start_offset().0)
             .with_partition_max_bytes(PARTITION_BYTES_MAX)
     };

@@ -6,9 +6,10 @@ use super::*;
 use crate::Options;
 use crate::cluster::Dir;
 use crate::cluster::image::{self, tests as records};
-use crate::cluster::replicas::Replicas;
+use crate::cluster::placing::Assign;
+use crate::cluster::replicas::{Ask, Replicas};
 use crate::cluster::tests::{batch, controller, node, written};
-use crate::cluster::{Follower, connection::Address};
+use crate::cluster::{Follower, LastRun, connection::Address};
 use bytes::Bytes;
 use loglane::{Config, Engine, HighWatermark, Offset};
 use loglane_protocol::messages::fetch_response::{
@@ -119,8 +120,10 @@ fn a_replica_copies_what_its_leader_has() {
         &Threads::new(|why| unreachable!("a thread ended: {why}")),
     );
     std::thread::scope(|scope| {
-        let ask = Box::new(|_, _: Box<_>| unreachable!("a follower asks the controller"));
-        scope.spawn(|| replicas.run(&fetchers, ask, &end, |_| {}));
+        let ask: Ask = Box::new(|_, _| unreachable!("a follower asks the controller"));
+        let last_run = LastRun::recover(&replicas.dirs, &node(), &end).unwrap();
+        let controller = (ask, Box::new(|_, _| ()) as Assign);
+        scope.spawn(|| replicas.run(&fetchers, controller, last_run, &end, |_| {}));
         for expected in
             ["0 -1", "0 -1", "2 0", "1 0", "list -1", "list -2", "32 -1", "33 0", "33 0"]
         {

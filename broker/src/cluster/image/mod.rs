@@ -21,7 +21,7 @@ pub(crate) mod tests;
 mod topics;
 
 pub(crate) use loader::{Published, new};
-pub(crate) use nodes::Node;
+pub(crate) use nodes::{LOST, Node};
 pub(crate) use topics::{Partition, Topic};
 
 use super::Fault;

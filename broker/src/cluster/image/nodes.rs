@@ -15,7 +15,7 @@ pub(crate) type Nodes = BTreeMap<BrokerId, Node>;
 /// place yet, its directory has failed.
 const UNSAID: Uuid = Uuid::from_u128(0);
 const UNASSIGNED: Uuid = Uuid::from_u128(1);
-const LOST: Uuid = Uuid::from_u128(2);
+pub(crate) const LOST: Uuid = Uuid::from_u128(2);
 
 #[derive(Clone)]
 pub(crate) struct Node {
@@ -68,7 +68,7 @@ impl Node {
     }
 
     /// Whether a log directory works, as far as is known.
-    pub(super) fn has(&self, directory: &Uuid) -> bool {
+    pub(crate) fn has(&self, directory: &Uuid) -> bool {
         match *directory {
             UNSAID | UNASSIGNED => true,
             LOST => false,

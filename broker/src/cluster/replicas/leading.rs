@@ -134,6 +134,13 @@ impl Leading {
     pub(super) fn update(&mut self, mut now: Assignment, at: Instant) {
         if now.partition_epoch > self.now.partition_epoch {
             self.asked = None;
+            // The controller has removed these from the ISR, perhaps because they have gone offline. They have to fetch again to return.
+            let removed = self.now.in_sync.iter().filter(|id| !now.in_sync.contains(id));
+            for id in removed {
+                if let Some(other) = self.others.get_mut(id) {
+                    *other = Other { broker_epoch: other.broker_epoch, ..Other::new(None) };
+                }
+            }
         } else {
             now.partition_epoch = self.now.partition_epoch;
             now.in_sync = std::mem::take(&mut self.now.in_sync);
@@ -385,10 +392,25 @@ mod tests {
         assert!(leading.commit(100, now));
         fetch(&mut leading, 2, 105, 105, now);
         leading.update(assignment(8, &[1, 2]), now);
+        fetch(&mut leading, 3, 100, 100, now);
         assert!(!leading.commit(105, now), "the third was there just now, and may join again");
         leading.know_brokers(|id, _| id != BrokerId(3));
         assert!(leading.commit(105, now));
         assert_eq!(leading.committed(), 105);
+    }
+
+    #[test]
+    fn a_follower_that_has_gone_offline_neither_returns_nor_is_waited_for_until_it_fetches() {
+        let now = Instant::now();
+        let mut leading = leading(&[1, 2, 3], now);
+        fetch(&mut leading, 2, 100, 100, now);
+        fetch(&mut leading, 3, 100, 100, now);
+        leading.update(assignment(8, &[1, 2]), now);
+        assert_eq!(leading.ask(100, now), None);
+        fetch(&mut leading, 2, 105, 105, now);
+        assert!(leading.commit(105, now) && leading.committed() == 105);
+        fetch(&mut leading, 3, 105, 105, now);
+        assert!(leading.ask(105, now).is_some());
     }
 
     #[test]

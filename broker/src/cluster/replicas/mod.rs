@@ -14,28 +14,38 @@
 //! | `admission.rs` | producers of transactions that their coordinator has let in |
 //! | `asking.rs` | asks the controller who is to be in sync |
 //! | `roles.rs` | makes, leads, follows and deletes replicas as the metadata says |
-//! | `aside.rs` | keeps logs that are in the way of a replica |
+//! | `logs.rs` | finds and makes their logs, and renames strays |
+//! | `standing.rs`, `health.rs` | the rules for a replica with damage, a short log or a full disk |
+//! | `watch.rs`, `repair.rs` | take it offline, have it copied again, and bring it back |
 
 #![forbid(unsafe_code)]
 
 mod admission;
-mod aside;
 mod asking;
+#[cfg(test)]
+mod faults;
+mod health;
 mod leading;
+mod logs;
+mod repair;
 mod replica;
 mod roles;
+mod standing;
 #[cfg(test)]
 mod tests;
 mod waiting;
+mod watch;
 
 pub(crate) use admission::Entrant;
 pub(crate) use asking::Ask;
+pub(crate) use health::{AtDamage, FetchMode, LogEnd};
 pub(crate) use replica::Replica;
 
 use super::fetchers::Fetchers;
 use super::image::Topic;
+use super::placing::{Assign, Placing};
 use super::throttle::Throttle;
-use super::{Dir, End, Fault, Image, Node, Published};
+use super::{Dir, End, Fault, Image, LastRun, Node, Published};
 use crate::configs::Defaults;
 use crate::sync::RwLock;
 use crate::topics::TopicKey;
@@ -106,18 +116,20 @@ impl Replicas {
     pub(crate) fn run(
         &self,
         fetchers: &Fetchers,
-        ask: Ask,
+        (ask, assign): (Ask, Assign),
+        last_run: LastRun,
         end: &End,
         mut applied: impl FnMut(&Arc<Image>),
     ) -> Result<(), Fault> {
         // There is one thread that does this.
         let _ = self.neighbours.controller.set(ask);
-        let (mut roles, mut seen) = (Roles::new(self, fetchers), -1);
+        let placing = Placing::new(self.me(), assign);
+        let (mut roles, mut seen) = (Roles::new(self, fetchers, placing, last_run), -1);
         while !end.is_set() {
             let image = self.neighbours.image.wait_beyond(seen, LOOK_EVERY);
-            if image.end_offset > seen || roles.has_failed() {
+            if image.end_offset > seen || roles.is_due() {
                 seen = image.end_offset;
-                roles.apply(&image);
+                roles.apply(&image)?;
                 self.version.fetch_add(1, Ordering::Release);
                 applied(&image);
                 self.has_applied.store(true, Ordering::Release);
@@ -126,9 +138,7 @@ impl Replicas {
             for replica in self.all() {
                 replica.look(now);
             }
-            if let Some(why) = self.dirs.iter().find_map(|dir| dir.fault()) {
-                return Err(Fault(why));
-            }
+            roles.watch(&image)?;
         }
         Ok(())
     }

@@ -1,13 +1,15 @@
 //! One replica: its log, and what this broker does with it.
 //!
-//! A replica has three locks. `changing` is held while its role changes, and while a follower appends or cuts, so that an answer of an old leader
+//! A replica has four locks. `changing` is held while its role changes, and while a follower appends or cuts, so that an answer of an old leader
 //! never reaches the log of a new one. Whoever holds it may wait for the disk. `state` is held for moments, so that event loops can use it.
 //! `changing` comes first. `admissions` is held while records or the marker of a transaction are handed to the log, which keeps their order.
+//! `health` is held for moments, and comes last.
 
 #![forbid(unsafe_code)]
 
 use super::admission::{Admissions, Entrant, Entry};
 use super::asking::{Neighbours, ask};
+use super::health::Health;
 use super::leading::{Answered, Assignment, Fetched, Leading, Wanted};
 use super::waiting::{Then, Waiting};
 use crate::cluster::Dir;
@@ -24,7 +26,8 @@ pub(crate) struct Replica {
     pub(crate) number: i32,
     pub(crate) log: Partition,
     pub(crate) dir: Arc<Dir>,
-    neighbours: Arc<Neighbours>,
+    pub(super) neighbours: Arc<Neighbours>,
+    pub(super) health: Mutex<Health>,
     changing: Mutex<()>,
     state: Mutex<State>,
     admissions: Mutex<Admissions<Then>>,
@@ -109,8 +112,19 @@ impl Replica {
         neighbours: &Arc<Neighbours>,
     ) -> Replica {
         let neighbours = Arc::clone(neighbours);
-        let (changing, state, admissions) = Default::default();
-        Replica { topic, topic_id, number, log, dir, neighbours, changing, state, admissions }
+        let (health, changing, state, admissions) = Default::default();
+        Replica {
+            topic,
+            topic_id,
+            number,
+            log,
+            dir,
+            neighbours,
+            health,
+            changing,
+            state,
+            admissions,
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -136,9 +150,12 @@ impl Replica {
         matches!(state.role, Role::Leading(_)).then_some(epoch).ok_or(Code::NotLeaderOrFollower)
     }
 
-    /// Does the same as [`Replica::leads`], but also if this broker follows.
+    /// Does the same as [`Replica::leads`], but also if this broker follows with a replica that has no fault.
     pub(crate) fn leads_or_follows(&self, asked: i32) -> Result<i32, Code> {
-        self.state().role.checked_epoch(asked)
+        let state = self.state();
+        let epoch = state.role.checked_epoch(asked)?;
+        let may_serve = matches!(state.role, Role::Leading(_)) || self.health.lock().is_healthy();
+        may_serve.then_some(epoch).ok_or(Code::NotLeaderOrFollower)
     }
 
     /// The follower in this rack that can serve a consumer from this offset on. There is none if this broker is in the rack itself.

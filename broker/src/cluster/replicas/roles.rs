@@ -1,53 +1,88 @@
-//! Has the replicas of this broker do what the cluster's metadata says.
+//! Has the replicas of this broker do what the cluster's metadata says (Kafka: `ReplicaManager.applyDelta`).
 
 #![forbid(unsafe_code)]
 
-use super::aside::set_aside;
+use super::health::Health;
 use super::leading::Assignment;
+use super::logs::Logs;
+use super::standing::{Leader, Standing};
+use super::watch::{Key, Unserved, Watch};
 use super::{Replica, Replicas};
 use crate::cluster::fetchers::Fetchers;
 use crate::cluster::image::{Partition, Topic};
-use crate::cluster::{Dir, Image};
+use crate::cluster::placing::Placing;
+use crate::cluster::{Dir, Fault, Image, LastRun};
 use crate::configs::{Defaults, bring_in_line, min_in_sync};
-use loglane::{Engine, Error, SettingsChange, Uuid};
+use loglane::{Error, Uuid};
 use loglane_protocol::messages::BrokerId;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+const TIERED: &str = "remote.storage.enable";
+
 pub(super) struct Roles<'a> {
     replicas: &'a Replicas,
     fetchers: &'a Fetchers,
+    logs: Logs<'a>,
+    watch: Watch<'a>,
+    last_run: LastRun,
     /// What was applied last.
     before: Option<Arc<Image>>,
     /// Topics of which something could not be done.
     failed: HashSet<Uuid>,
-    /// How many replicas each directory has.
-    counts: HashMap<Uuid, usize>,
+    /// Topics that are applied again though their metadata has not changed.
+    due: HashSet<Uuid>,
+    unserved: HashMap<Key, Unserved>,
+    /// Replicas that the controller may elect though they have lost records, until they are open.
+    incomplete: HashSet<Key>,
+    /// [`LastRun::note_incomplete`] says that there are some.
+    has_noted_loss: bool,
 }
 
 impl<'a> Roles<'a> {
-    pub(super) fn new(replicas: &'a Replicas, fetchers: &'a Fetchers) -> Roles<'a> {
-        Roles { replicas, fetchers, before: None, failed: HashSet::new(), counts: HashMap::new() }
+    pub(super) fn new(
+        replicas: &'a Replicas,
+        fetchers: &'a Fetchers,
+        placing: Placing,
+        last_run: LastRun,
+    ) -> Roles<'a> {
+        Roles {
+            replicas,
+            fetchers,
+            logs: Logs::new(&replicas.dirs),
+            watch: Watch::new(replicas, placing),
+            has_noted_loss: last_run.is_suspect,
+            last_run,
+            before: None,
+            failed: HashSet::new(),
+            due: HashSet::new(),
+            unserved: HashMap::new(),
+            incomplete: HashSet::new(),
+        }
     }
 
-    /// Whether something is to be tried again.
-    pub(super) fn has_failed(&self) -> bool {
-        !self.failed.is_empty()
+    /// Whether something is to be done without new metadata.
+    pub(super) fn is_due(&self) -> bool {
+        !self.failed.is_empty() || !self.due.is_empty()
     }
 
-    pub(super) fn apply(&mut self, image: &Arc<Image>) {
+    pub(super) fn apply(&mut self, image: &Arc<Image>) -> Result<(), Fault> {
         let before = self.before.replace(Arc::clone(image));
-        self.remove(image);
-        if before.is_none() {
-            self.tell_of_strays(image);
+        let me = self.replicas.me().0;
+        match &before {
+            Some(before) => self.remove(before, image),
+            None => {
+                self.find_incomplete(image)?;
+                self.logs.find_strays(image, me);
+            }
         }
         // A setting of all topics may have changed.
         let same_policies = before.filter(|before| Arc::ptr_eq(&before.policies, &image.policies));
-        let id = self.replicas.neighbours.me.0;
-        let defaults = self.replicas.defaults.changed(image.policies.of_broker(id.0));
+        let defaults = self.replicas.defaults.changed(image.policies.of_broker(me.0));
+        let due = std::mem::take(&mut self.due);
         for topic in image.topics.shared() {
             let is_same = same_policies.as_ref().is_some_and(|before| before.topics.shares(topic));
-            if is_same && !self.failed.contains(&topic.id) {
+            if is_same && !self.failed.contains(&topic.id) && !due.contains(&topic.id) {
                 continue;
             }
             match self.apply_topic(image, topic, &defaults) {
@@ -61,45 +96,83 @@ impl<'a> Roles<'a> {
                 Err(_) => {}
             }
         }
+        self.logs.settle();
+        Ok(())
+    }
+
+    /// Looks after the replicas that have a fault.
+    ///
+    /// # Errors
+    /// If a disk has failed. The controllers elect other leaders when this broker has stopped.
+    pub(super) fn watch(&mut self, image: &Image) -> Result<(), Fault> {
+        for dir in &self.replicas.dirs {
+            for name in dir.poll_damage()? {
+                let topic = image.topics.by_name(name.topic());
+                let number = i32::try_from(name.partition()).ok();
+                topic
+                    .zip(number)
+                    .into_iter()
+                    .for_each(|(topic, at)| self.watch.add((topic.id, at)));
+            }
+        }
+        let round = self.watch.round(image, &self.unserved);
+        self.due.extend(round.recovered);
+        self.note_loss(round.has_unknown_loss || !self.incomplete.is_empty())
+    }
+
+    fn note_loss(&mut self, is_unknown: bool) -> Result<(), Fault> {
+        if std::mem::replace(&mut self.has_noted_loss, is_unknown) == is_unknown {
+            return Ok(());
+        }
+        let noted = self.last_run.note_incomplete(is_unknown);
+        noted.map_err(|error| Fault(format!("cannot note which replicas lack records: {error}")))
+    }
+
+    /// Finds the replicas that the controller may elect after this start, though they may have lost committed records.
+    fn find_incomplete(&mut self, image: &Image) -> Result<(), Fault> {
+        let me = self.replicas.me().0;
+        for topic in image.topics.shared() {
+            for (number, partition) in topic.partitions.iter().filter(|(_, one)| is_on(one, me)) {
+                let now = Standing::of(image, topic, partition, me);
+                // The controller has not accepted the epoch: the directory is from before the last registration.
+                let is_stale = self.last_run.broker_epoch.is_some() && !now.is_eligible;
+                let is_missing = || self.logs.is_missing(topic, *number);
+                if (now.is_eligible || now.is_last_known_leader)
+                    && (self.last_run.is_suspect || is_stale || is_missing())
+                {
+                    self.incomplete.insert((topic.id, *number));
+                }
+            }
+        }
+        self.note_loss(self.has_noted_loss || !self.incomplete.is_empty())
     }
 
     /// Deletes replicas that the metadata does not have any more.
-    fn remove(&mut self, image: &Image) {
-        let me = self.replicas.neighbours.me.0;
+    fn remove(&mut self, before: &Image, image: &Image) {
+        let me = self.replicas.me().0;
+        let is_assigned = |(topic, number): &Key| {
+            let partition = image.topics.by_id(topic).and_then(|one| one.partitions.get(number));
+            partition.is_some_and(|partition| is_on(partition, me))
+        };
         self.failed.retain(|id| image.topics.by_id(id).is_some());
+        self.incomplete.retain(is_assigned);
+        for ((topic, number), _) in self.unserved.extract_if(|key, _| !is_assigned(key)) {
+            if let Some(topic) = before.topics.by_id(&topic) {
+                self.logs.unassign(&topic.name, number);
+            }
+        }
         for replica in self.replicas.all() {
-            let topic = image.topics.by_id(&replica.topic_id);
-            let partition = topic.and_then(|topic| topic.partitions.get(&replica.number));
-            if partition.is_some_and(|partition| partition.replicas.contains(&me)) {
-                continue;
+            if !is_assigned(&(replica.topic_id, replica.number)) {
+                self.close(&replica);
+                self.logs.delete(&replica.dir, replica.log.name());
             }
-            self.fetchers.forget(&replica.topic_id, replica.number);
-            replica.leave();
-            self.replicas.all.write().remove(&(replica.topic_id, replica.number));
-            self.delete(&replica);
         }
     }
 
-    fn delete(&mut self, replica: &Replica) {
-        self.counts.entry(replica.dir.id).and_modify(|count| *count -= 1);
-        let (topic, number) = (replica.topic.as_str(), replica.number.unsigned_abs());
-        match replica.dir.engine.delete_partition(topic, number) {
-            Ok(()) => tracing::info!(topic, number, "the replica is deleted"),
-            Err(error) => tracing::error!(topic, number, %error, "the replica is not deleted"),
-        }
-    }
-
-    /// Logs that the cluster does not have stay: nobody has asked this broker to delete them.
-    fn tell_of_strays(&self, image: &Image) {
-        let me = self.replicas.neighbours.me.0;
-        for name in self.replicas.dirs.iter().flat_map(|dir| dir.engine.partition_names()) {
-            let topic = image.topics.by_name(name.topic());
-            let number = i32::try_from(name.partition()).unwrap_or(-1);
-            let partition = topic.and_then(|topic| topic.partitions.get(&number));
-            if !partition.is_some_and(|partition| partition.replicas.contains(&me)) {
-                tracing::warn!(partition = %name, "the cluster has no such replica here; its log stays on disk, and is not served");
-            }
-        }
+    fn close(&self, replica: &Replica) {
+        self.fetchers.forget(&replica.topic_id, replica.number);
+        replica.leave();
+        self.replicas.all.write().remove(&(replica.topic_id, replica.number));
     }
 
     fn apply_topic(
@@ -108,25 +181,32 @@ impl<'a> Roles<'a> {
         topic: &Topic,
         defaults: &Defaults,
     ) -> loglane::Result<()> {
-        let me = self.replicas.neighbours.me.0;
-        let here =
-            topic.partitions.iter().filter(|(_, partition)| partition.replicas.contains(&me));
-        let mut here = here.peekable();
+        let me = self.replicas.me().0;
+        let mut here = topic.partitions.iter().filter(|(_, one)| is_on(one, me)).peekable();
         if here.peek().is_none() {
             return Ok(());
         }
         let own = image.policies.of_topic(&topic.name);
+        let is_tiered = own.get(TIERED).is_some_and(|on| on.trim().eq_ignore_ascii_case("true"));
         let min_in_sync = min_in_sync(defaults, own);
         let mut result = Ok(());
-        let mut open = Vec::new();
+        let (mut open, mut used) = (Vec::new(), HashSet::new());
         for (number, partition) in here {
-            match self.open(topic, *number, partition.directory_of(me)) {
-                Ok(replica) => open.push((replica, partition)),
+            if is_tiered {
+                self.refuse_tiered(topic, *number);
+                used.extend(self.logs.dirs_of(&topic.name, *number).iter().map(|dir| dir.id));
+                continue;
+            }
+            match self.open(image, topic, *number, partition) {
+                Ok(replica) => {
+                    used.insert(replica.dir.id);
+                    open.push((replica, partition));
+                }
                 Err(error) => result = Err(error),
             }
         }
         let settings = defaults.to_store(own);
-        let is_used = |dir: &&Arc<Dir>| open.iter().any(|(replica, _)| replica.dir.id == dir.id);
+        let is_used = |dir: &&Arc<Dir>| used.contains(&dir.id);
         for dir in self.replicas.dirs.iter().filter(is_used) {
             result = result.and(bring_in_line(&dir.engine, defaults, &topic.name, &settings));
         }
@@ -136,15 +216,33 @@ impl<'a> Roles<'a> {
         result
     }
 
+    /// A leader without the remote store would report its local start as the log start, and the next leader would delete the remote
+    /// segments below it.
+    fn refuse_tiered(&mut self, topic: &Topic, number: i32) {
+        if self.unserved.insert((topic.id, number), Unserved::Tiered) == Some(Unserved::Tiered) {
+            return;
+        }
+        if let Some(replica) = self.replicas.get(&topic.id, number) {
+            self.close(&replica);
+        }
+        let partition = format_args!("{}-{number}", topic.name.as_str());
+        tracing::error!(%partition, "the topic has {TIERED}=true, and tiered storage is not supported; this broker neither leads nor follows it. Reassign the replica to a Java broker");
+    }
+
     fn give_role(
-        &self,
+        &mut self,
         replica: &Arc<Replica>,
         partition: &Partition,
         min_in_sync: usize,
         me: BrokerId,
     ) -> loglane::Result<()> {
         let (place, epoch) = ((&replica.topic_id, replica.number), partition.leader_epoch);
-        if partition.leader == me {
+        let is_incomplete = replica.health.lock().is_incomplete();
+        let is_misplaced = partition.directory_of(me).is_some_and(|dir| dir != replica.dir.id);
+        if is_incomplete || is_misplaced || self.watch.is_full(&replica.dir.id) {
+            self.watch.add((replica.topic_id, replica.number));
+        }
+        if partition.leader == me && !is_incomplete {
             self.fetchers.forget(place.0, place.1);
             return replica.lead(Assignment {
                 epoch,
@@ -157,7 +255,7 @@ impl<'a> Roles<'a> {
         }
         if replica.follow(epoch) {
             match partition.leader {
-                BrokerId(..0) => self.fetchers.forget(place.0, place.1),
+                leader if leader.0 < 0 || leader == me => self.fetchers.forget(place.0, place.1),
                 leader => self.fetchers.follow(replica, leader, epoch),
             }
         }
@@ -165,66 +263,53 @@ impl<'a> Roles<'a> {
     }
 
     /// A replica with its log, which is made if it is missing.
-    /// `named` is the directory that the metadata has for it.
     fn open(
         &mut self,
+        image: &Image,
         topic: &Topic,
         number: i32,
-        named: Option<Uuid>,
+        partition: &Partition,
     ) -> loglane::Result<Arc<Replica>> {
+        let key = (topic.id, number);
         if let Some(known) = self.replicas.get(&topic.id, number) {
             return Ok(known);
         }
-        let (dir, log) = self.find_log(topic, number.unsigned_abs(), named)?;
-        log.open_log()?;
-        // What a follower says it has must be on disk.
-        log.flush()?;
-        let (topic_name, neighbours) = (topic.name.clone(), &self.replicas.neighbours);
-        *self.counts.entry(dir.id).or_default() += 1;
-        let replica = Arc::new(Replica::new(topic_name, topic.id, number, log, dir, neighbours));
-        self.replicas.all.write().insert((topic.id, number), Arc::clone(&replica));
+        let now = Standing::of(image, topic, partition, self.replicas.me().0);
+        let is_corrupt = self.unserved.get(&key) == Some(&Unserved::Corrupt);
+        if is_corrupt && now.is_withdrawn() && now.leader == Leader::Other {
+            self.logs.discard(&topic.name, number, "the log does not open, and is copied again");
+        }
+        let mut is_old_format = false;
+        let opened = self.logs.open(topic, number.unsigned_abs(), now.directory);
+        let opened = opened.and_then(|(dir, log)| {
+            log.open_log()?;
+            is_old_format = log.first_damage().is_none();
+            // What a follower says it has must be on disk.
+            log.flush().map(|_| (dir, log))
+        });
+        let (dir, log) = opened.inspect_err(|error| {
+            let is_corrupt = matches!(error, Error::Format { .. } | Error::Damaged { .. });
+            let why =
+                if is_corrupt && !is_old_format { Unserved::Corrupt } else { Unserved::Failed };
+            self.unserved.insert(key, why);
+        })?;
+        self.unserved.remove(&key);
+        self.logs.count(&dir);
+        // An offline replica was being repaired when the broker stopped, or was on a disk that is gone.
+        let mut health = Health::new(self.incomplete.remove(&key) || now.is_offline);
+        let damage = log.first_damage().map(|damage| damage.offset);
+        health.update(damage, self.watch.is_full(&dir.id), &now);
+        if !health.is_healthy() {
+            self.watch.add(key);
+        }
+        let (name, neighbours) = (topic.name.clone(), &self.replicas.neighbours);
+        let replica = Arc::new(Replica::new(name, topic.id, number, log, dir, neighbours));
+        *replica.health.lock() = health;
+        self.replicas.all.write().insert(key, Arc::clone(&replica));
         Ok(replica)
     }
+}
 
-    /// Looks for a log in all directories. A new one goes to the directory that the metadata names, or else to the one with the fewest replicas.
-    fn find_log(
-        &self,
-        topic: &Topic,
-        number: u32,
-        named: Option<Uuid>,
-    ) -> loglane::Result<(Arc<Dir>, loglane::Partition)> {
-        let mut dirs = self.replicas.dirs.clone();
-        dirs.sort_by_key(|dir| {
-            (named != Some(dir.id), dir.is_cordoned, self.counts.get(&dir.id).copied())
-        });
-        for dir in &dirs {
-            match dir.engine.partition(&topic.name, number) {
-                Ok(log) if log.topic_id() == Some(topic.id) => return Ok((Arc::clone(dir), log)),
-                Ok(other) => set_aside(&dir.engine, other.name())?,
-                Err(Error::NotFound { .. }) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        let dir = dirs.swap_remove(0);
-        Roles::create(&dir.engine, topic, number).map(|log| (dir, log))
-    }
-
-    fn create(engine: &Engine, topic: &Topic, number: u32) -> loglane::Result<loglane::Partition> {
-        let name = topic.name.as_str();
-        let none = SettingsChange::new();
-        match engine.create_replica(name, topic.id, number, &none) {
-            // Other partitions are left of another topic of this name.
-            Err(Error::AlreadyExists { .. }) => {
-                for other in engine.partition_names() {
-                    if other.topic() == name
-                        && engine.partition(name, other.partition())?.topic_id() != Some(topic.id)
-                    {
-                        set_aside(engine, &other)?;
-                    }
-                }
-                engine.create_replica(name, topic.id, number, &none)
-            }
-            made => made,
-        }
-    }
+fn is_on(partition: &Partition, broker: BrokerId) -> bool {
+    partition.replicas.contains(&broker)
 }

@@ -1,0 +1,86 @@
+//! What fetchers and fetch requests do with a replica that has a fault. `health.rs` has the rules.
+
+#![forbid(unsafe_code)]
+
+use super::Replica;
+use super::health::{AtDamage, FetchMode, LogEnd};
+use loglane::{Offset, Result};
+use loglane_protocol::messages::BrokerId;
+
+impl Replica {
+    pub(crate) fn fetch_mode(&self) -> FetchMode {
+        self.health.lock().fetch_mode()
+    }
+
+    /// Discards the damaged part of the log, which the leader of this epoch has. Nothing happens if the replica has another leader
+    /// by now, or may be elected.
+    pub(crate) fn discard_damage(&self, epoch: i32) -> Result<()> {
+        self.repair(epoch, |log| {
+            let discarded = log.discard_damage()?;
+            if let Some(discarded) = &discarded {
+                tracing::warn!(
+                    partition = %log.name(),
+                    offset = discarded.log_end.0,
+                    folder = %discarded.damaged.display(),
+                    "truncated the damaged log, and copying it again from the leader; the damaged files are kept in this folder"
+                );
+            }
+            Ok(discarded)
+        })
+    }
+
+    /// Deletes the records below the leader's log start, among which is the damage.
+    pub(crate) fn delete_damage(&self, epoch: i32, leader_start: Offset) -> Result<()> {
+        self.repair(epoch, |log| {
+            // What the leader has deleted was committed.
+            match log.set_high_watermark(leader_start) < leader_start {
+                true => log.reset(leader_start).map(|_| None),
+                false => log.delete_records_over_pins(leader_start).map(|_| None),
+            }
+        })
+    }
+
+    fn repair(
+        &self,
+        epoch: i32,
+        change: impl FnOnce(&loglane::Partition) -> Result<Option<loglane::Discarded>>,
+    ) -> Result<()> {
+        let repaired = self.while_following(epoch, |log| {
+            let mut health = self.health.lock();
+            let FetchMode::Probe(offset) = health.fetch_mode() else { return Ok(()) };
+            // First of all, so that the replica does not go online when the damage is gone.
+            health.truncated(None, Some(offset));
+            drop(health);
+            let discarded = change(log)?;
+            let damage = log.first_damage().map(|damage| damage.offset);
+            self.health.lock().truncated(discarded, damage);
+            Ok(())
+        });
+        repaired.unwrap_or(Ok(()))
+    }
+
+    /// The follower has appended a leader's response. It has caught up if it has reached the leader's high watermark.
+    pub(crate) fn copied(&self, has_caught_up: bool, has_gap: bool) {
+        self.health.lock().copied(has_caught_up, has_gap);
+    }
+
+    /// Another replica fetches from this one as from the leader of `leader_epoch`, whether or not it is served.
+    pub(crate) fn note_log_end(&self, of: BrokerId, leader_epoch: i32, end: LogEnd) {
+        self.health.lock().fetched(of, leader_epoch, end);
+    }
+
+    /// What a reader gets whose fetch from this offset has found damage, and the offset behind the damage.
+    pub(crate) fn at_damage(&self, offset: Offset) -> (AtDamage, Offset) {
+        let Some(first) = self.log.first_damage().filter(|first| first.offset <= offset) else {
+            // Records of an old message format are whole, and the same in all replicas.
+            let is_known = self.log.first_damage().is_none();
+            return (if is_known { AtDamage::Refuse } else { AtDamage::Retry }, offset);
+        };
+        let ranges = self.log.damaged_ranges().into_iter().chain([first]);
+        let around = ranges.filter(|range| range.offset <= offset && offset < range.next_offset);
+        match (self.health.lock().at_damage(offset), around.map(|range| range.next_offset).max()) {
+            (AtDamage::Skip, None) => (AtDamage::Refuse, offset),
+            (answer, behind) => (answer, behind.unwrap_or(offset)),
+        }
+    }
+}
