@@ -1,5 +1,7 @@
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
-import java.nio.file.Files;
+import java.nio.ByteBuffer;
+import java.nio.channels.Channels;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -164,17 +166,17 @@ class Cluster implements AutoCloseable {
         admin.electLeaders(ElectionType.PREFERRED, null).partitions().get();
     }
 
-    /** Waits until all replicas of a topic have the same bytes. Zeros at the end of a file are reserved space. */
+    /** Waits until all replicas of a topic have the same bytes. Each may have rolled its segments at other offsets. */
     void compareReplicas(String topic) throws Exception {
         for (var partition : partitions(topic)) {
-            String file = topic + "-" + partition.partition() + "/00000000000000000000.log";
-            Main.until("all replicas have the same " + file, () -> {
-                var logs = new ArrayList<java.nio.ByteBuffer>();
-                for (Path path : brokers.stream().flatMap(node -> node.dirs.stream()).map(dir -> dir.resolve(file)).filter(Files::exists).toList()) {
-                    byte[] bytes = Files.readAllBytes(path);
-                    int end = bytes.length;
-                    while (end > 0 && bytes[end - 1] == 0) end--;
-                    logs.add(java.nio.ByteBuffer.wrap(bytes, 0, end));
+            String name = topic + "-" + partition.partition();
+            Main.until("all replicas of " + name + " have the same bytes", () -> {
+                var logs = new ArrayList<ByteBuffer>();
+                for (Node broker : brokers) {
+                    var log = new ByteArrayOutputStream();
+                    var segments = broker.segments(name);
+                    for (Path segment : segments) Channels.newChannel(log).write(Node.batches(segment));
+                    if (!segments.isEmpty()) logs.add(ByteBuffer.wrap(log.toByteArray()));
                 }
                 return logs.size() == partition.replicas().size() && logs.stream().distinct().count() == 1;
             });

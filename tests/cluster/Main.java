@@ -24,6 +24,11 @@ public class Main {
             case "stand-still" -> Faults.standStill(new Cluster(work));
             case "cut-off" -> Faults.cutOff(new Cluster(work));
             case "power-cut" -> Faults.powerCut(new Cluster(work));
+            case "bad-disks" -> {
+                var disks = new Disks(new Cluster(work));
+                disks.full();
+                disks.powerCuts();
+            }
             case "replace" -> Operations.replace(new Cluster(work));
             case "controllers" -> Operations.controllers(new Cluster(work));
             case "racks" -> Operations.racks(new Cluster(work));

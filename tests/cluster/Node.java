@@ -1,6 +1,8 @@
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
+import java.net.Socket;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -88,6 +90,39 @@ class Node {
         int code = process.waitFor();
         Main.check(code == 0 || kind.equals("java") || signal.equals("KILL"), "node " + id + " has stopped with code " + code);
         process = null;
+    }
+
+    /** Whether the process answers a request, which a broker does when it has registered and has the metadata. */
+    boolean isListening() {
+        Main.check(process.isAlive(), "node " + id + " has ended by itself");
+        try (var socket = new Socket(InetAddress.getLoopbackAddress(), port)) {
+            socket.setSoTimeout(1_000);
+            // ApiVersions 0, without a client id.
+            socket.getOutputStream().write(new byte[] {0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, -1, -1});
+            return socket.getInputStream().read() >= 0;
+        } catch (IOException _) {
+            return false;
+        }
+    }
+
+    /** The segment files of a replica, in order. */
+    List<Path> segments(String partition) throws IOException {
+        var segments = new ArrayList<Path>();
+        for (Path folder : dirs.stream().map(dir -> dir.resolve(partition)).filter(Files::exists).toList()) {
+            try (var files = Files.list(folder)) {
+                files.filter(file -> file.toString().endsWith(".log")).sorted().forEach(segments::add);
+            }
+        }
+        return segments;
+    }
+
+    /** The bytes of a segment without the zeros behind its last batch, which are reserved space. */
+    static ByteBuffer batches(Path segment) throws IOException {
+        var bytes = ByteBuffer.wrap(Files.readAllBytes(segment));
+        int end = 0;
+        while (end + 12 <= bytes.limit() && bytes.getInt(end + 8) > 0) end = (int) Math.min(bytes.limit(), end + 12L + bytes.getInt(end + 8));
+        for (int at = end; at < bytes.limit(); at++) if (bytes.get(at) != 0) return bytes;
+        return bytes.limit(end);
     }
 
     double cpuSeconds() {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs brokers of Loglane and of Apache Kafka with Kafka's controllers on 127.0.0.1, and troubles them. README.md lists the scenarios.
 # usage: run.sh SCENARIO...
-# Environment: PROGRAM=target/debug/loglane, KAFKA=4.4.0, KINDS="loglane loglane loglane" (or java), MINUTES=1, WORK=target/cluster,
+# Environment: PROGRAM=target/debug/loglane, KAFKA=4.4.0, KINDS="loglane loglane loglane" (or java), MINUTES=1, ROUNDS=20, WORK=target/cluster,
 #              FEATURE=share.version=0 (a level that new clusters do not have)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -31,8 +31,8 @@ mkdir -p .cache/cluster
 
 for scenario in "$@"; do
     alone=()
-    if [ "$scenario" = power-cut ]; then
-        { [ "$(id -u)" = 0 ] && command -v xfs_io >/dev/null; } || skip 'power-cut needs root and xfs_io (Debian: xfsprogs)'
+    if [ "$scenario" = power-cut ] || [ "$scenario" = bad-disks ]; then
+        { [ "$(id -u)" = 0 ] && command -v xfs_io >/dev/null; } || skip "$scenario needs root and xfs_io (Debian: xfsprogs)"
         alone=(unshare --mount)
     fi
     work=${WORK:-target/cluster}/$scenario
