@@ -1,9 +1,16 @@
 #!/usr/bin/env bash
 # The main job on real input: ingest a text corpus, read it back through a socket by sendfile, compare
 # byte for byte, and print what it took. INPUT=path names another corpus than the machine's own text.
+# `make test` runs it with --quick: the debug programs, a few lines of all kinds, and short measurements.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-built=${CARGO_TARGET_DIR:-target}/release
+profile=release seconds=2 partitions=1000 log_bytes=256M
+case ${1:-} in
+'') ;;
+--quick) profile=debug seconds=0.01 partitions=10 log_bytes=1M ;;
+*) echo "usage: [INPUT=path] tests/demo.sh [--quick]" >&2; exit 2 ;;
+esac
+built=${CARGO_TARGET_DIR:-target}/$profile
 loglane=$built/loglane
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -12,6 +19,10 @@ if [[ -n ${INPUT:-} ]]; then
     [[ -r $INPUT ]] || { echo "demo: cannot read INPUT=$INPUT" >&2; exit 1; }
     cp -- "$INPUT" "$work/corpus"
     echo "demo: corpus is $INPUT"
+elif [[ $profile == debug ]]; then
+    # The machine's own text has such lines too: with a byte order mark, with carriage returns, empty, in Latin-1 and with a zero byte.
+    printf '\xef\xbb\xbfone\r\ntwo\n\n\r\nthr\ree\r\ncaf\xe9\nze\0ro\nno end' >"$work/corpus"
+    echo "demo: corpus is a few lines of all kinds"
 else
     # Licences, headers and Perl's modules are on every Debian; repeated up to the size of a demo.
     find /usr/share/common-licenses /usr/include /usr/share/perl* /usr/share/doc -type f \
@@ -36,7 +47,8 @@ rate() { awk -v n="$1" -v a="$2" -v b="$3" 'BEGIN { printf "%.1f", n / 1e6 / (b 
 
 export LOGLANE_DIR=$work/data
 start=$(now)
-"$loglane" produce --topic corpus --quiet <"$work/corpus"
+# Without --binary, `produce` takes a carriage return for a part of the line's end, and does not store it.
+"$loglane" produce --topic corpus --binary --quiet <"$work/corpus"
 ingested=$(now)
 "$loglane" verify "$LOGLANE_DIR" --quiet
 verified=$(now)
@@ -52,8 +64,8 @@ printf '  %-44s %8s MB/s\n' \
     "verify: every CRC, record and index entry" "$(rate "$bytes" "$ingested" "$verified")" \
     "read back: sendfile, TCP, decode, write" "$(rate "$bytes" "$verified" "$read_back")"
 echo
-echo "demo: the engine beside the bare limit of this machine (2 s each)"
-"$loglane" bench append --seconds 2
-"$loglane" bench append --seconds 2 --partitions 1000
-"$loglane" bench append --seconds 2 --class durable
-"$loglane" bench fetch --seconds 2
+echo "demo: the engine beside the bare limit of this machine ($seconds s each)"
+"$loglane" bench append --seconds "$seconds"
+"$loglane" bench append --seconds "$seconds" --partitions "$partitions"
+"$loglane" bench append --seconds "$seconds" --class durable
+"$loglane" bench fetch --seconds "$seconds" --log-bytes "$log_bytes"
