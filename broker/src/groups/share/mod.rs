@@ -6,6 +6,9 @@
 //! ```text
 //! subscribed ─▶ initializing ─▶ initialized ─▶ deleting ─▶
 //! ```
+//!
+//! In a new topic the group begins where `share.auto.offset.reset` says. A partition that is added to a known topic is read from offset 0, since
+//! producers may find it before the group does.
 
 #![forbid(unsafe_code)]
 
@@ -56,6 +59,8 @@ pub(super) struct ShareGroup {
     deleting: BTreeSet<Uuid>,
     /// The names of all these topics.
     names: BTreeMap<Uuid, StrBytes>,
+    /// How many partitions a topic had when the group first subscribed to it. No record has this.
+    first_counts: BTreeMap<Uuid, i32>,
     /// When the share coordinators were asked for the initializing partitions.
     asked_ms: Option<i64>,
     /// The version of the broker's topics that the group has looked at.
@@ -216,6 +221,11 @@ impl ShareGroup {
             names.into_iter().filter_map(|name| topics.by_name(name)).collect();
         let mut hasher = DefaultHasher::new();
         for topic in &read {
+            if !self.initialized.contains_key(&topic.id)
+                && !self.initializing.contains_key(&topic.id)
+            {
+                self.first_counts.insert(topic.id, topic.count());
+            }
             let is_new = |number: &i32| {
                 ![&self.initialized, &self.initializing]
                     .iter()
@@ -284,13 +294,25 @@ impl ShareGroup {
         self.changed.insert(About::Partitions);
     }
 
-    /// The partitions for which the caller has to ask share coordinators now.
-    pub(super) fn take_due(&mut self, now_ms: i64) -> Parts {
+    /// The partitions for which the caller has to ask share coordinators now, each with its start offset.
+    pub(super) fn take_due(&mut self, now_ms: i64) -> Vec<(Uuid, i32, i64)> {
         if self.asked_ms.is_some_and(|asked_ms| now_ms < asked_ms + AGAIN_MS) {
-            return Parts::new();
+            return Vec::new();
         }
         self.asked_ms = Some(now_ms);
-        self.initializing.clone()
+        let all = self.initializing.iter().flat_map(|(topic, numbers)| {
+            numbers.iter().map(|number| (*topic, *number, self.start_of(topic, *number)))
+        });
+        all.collect()
+    }
+
+    /// The start offset of a partition without a state. With −1 its leader chooses one by `share.auto.offset.reset`.
+    fn start_of(&self, topic: &Uuid, number: i32) -> i64 {
+        let is_added = match self.first_counts.get(topic) {
+            Some(count) => number >= *count,
+            None => self.initialized.contains_key(topic),
+        };
+        if is_added { 0 } else { -1 }
     }
 
     /// Notes that a partition has its state.
@@ -328,6 +350,7 @@ impl ShareGroup {
         self.initialized.remove(id);
         self.deleting.remove(id);
         self.names.remove(id);
+        self.first_counts.remove(id);
         self.seen_version = None;
         self.changed.insert(About::Partitions);
     }

@@ -70,15 +70,18 @@ impl Later {
     }
 
     /// Gives a state to the partitions that have none. One that has begun keeps its place, also if the group's own note of it was lost.
-    fn initialize_new(self, parts: &Parts, state_epoch: i32) {
-        let all = parts.iter().flat_map(|(topic, numbers)| {
-            numbers.iter().map(|number| (self.key(*topic, *number), Progress::default()))
-        });
-        Arc::clone(&self.states).ask_all(Order::Summary, all.collect(), move |mut known| {
+    fn initialize_new(self, due: Vec<(Uuid, i32, i64)>, state_epoch: i32) {
+        let mut starts: BTreeMap<Key, i64> = due
+            .into_iter()
+            .map(|(topic, number, start)| (self.key(topic, number), start))
+            .collect();
+        let all = starts.keys().map(|key| (key.clone(), Progress::default())).collect();
+        Arc::clone(&self.states).ask_all(Order::Summary, all, move |mut known| {
             let new = known.extract_if(.., |(_, told)| {
                 told.as_ref().is_ok_and(|told| told.start < 0 && told.state_epoch <= 0)
             });
-            self.initialize(new.map(|(key, _)| (key, -1)).collect(), state_epoch, known, drop);
+            let new = new.filter_map(|(key, _)| starts.remove_entry(&key)).collect();
+            self.initialize(new, state_epoch, known, drop);
         });
     }
 }
@@ -177,7 +180,7 @@ impl Turn<'_> {
         self.change_share(&later.id.clone(), beat, |beaten| {
             done(beaten.map(|(response, due, epoch)| {
                 if !due.is_empty() {
-                    later.initialize_new(&due, epoch);
+                    later.initialize_new(due, epoch);
                 }
                 response
             }));
