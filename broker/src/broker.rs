@@ -47,6 +47,7 @@ impl Broker {
         self.groups.topic_deleted(name);
         self.transactions.topic_deleted(name);
         self.shares.forget(|_, topic| topic == name);
+        self.shares.follow_topics();
     }
 
     /// Loads and unloads coordinators after the cluster's metadata has changed. `deleted` are the topics that it no longer has.
@@ -54,6 +55,7 @@ impl Broker {
         self.groups.load();
         self.transactions.load();
         self.shares.states.load();
+        self.shares.follow_topics();
         deleted.iter().for_each(|name| self.topic_deleted(name));
     }
 

@@ -1,64 +1,161 @@
-//! Writes a record to the group's topic of dead letters for each record that is put aside (KIP-1191). Its headers say which record that was, and
-//! why. After a crash a record may be there twice.
+//! Brings dead letters to the topic that a group names for them.
+//!
+//! A record is archived when its letter is committed. Until then it stays in the state `ARCHIVING`, which the coordinator stores, and the leader
+//! tries again: also if the topic is missing or takes no letters, and also after the last worker has gone. After a crash a letter may be there
+//! twice.
 
 #![forbid(unsafe_code)]
 
-use super::Queue;
-use super::progress::Stretch;
-use crate::configs::{QueueRules, held};
+use super::letters::Letters;
+use super::{Key, Shares};
+use crate::configs::held;
 use crate::context::Context;
 use crate::error::code_of;
+use crate::sync::Mutex;
 use crate::topics::Topic;
-use loglane::format::{BatchBuilder, Codec};
-use loglane::{Isolation, Partition, SettingsChange};
+use loglane::SettingsChange;
 use loglane_protocol::ResponseError as Code;
+use loglane_protocol::StrBytes;
 use loglane_protocol::messages::ProduceRequest;
 use loglane_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A topic takes dead letters only with this setting. Otherwise the right to configure a group would be the right to write to any topic.
 const TAKES_THEM: &str = "errors.deadletterqueue.group.enable";
-/// A batch has at most this many bytes of keys, values and headers, or one record.
-const BATCH_BYTES: usize = 64 << 10;
+/// Letters that were not stored are tried again after this time.
+const AGAIN: Duration = Duration::from_secs(2);
+/// The log says this often why the letters of a group wait.
+const TELL_EVERY_MS: i64 = 60_000;
+/// A request has at most this many bytes beside its batch.
+const REQUEST_HEAD_BYTES: usize = 1 << 10;
 
-/// Copies the first records of a stretch. `done` gets the offset below which they need no copy any more. This waits for the disk.
-pub(super) fn copy(
-    queue: &Queue,
-    log: &Partition,
-    stretch: Stretch,
-    done: impl FnOnce(i64) + Send + 'static,
-) {
-    let (context, rules, group) = (queue.context(), queue.rules(), queue.key.group.clone());
-    let topic = match find_topic(context, rules.dead_letters.as_deref().unwrap_or_default()) {
-        Ok(Some(topic)) => topic,
-        Ok(None) => return done(stretch.first_offset),
-        Err(why) => {
-            tracing::error!(%group, topic = rules.dead_letters, why, "records are put aside without dead letters");
-            return done(stretch.last_offset + 1);
-        }
-    };
-    let Some((batch, end)) = letters(queue, log, stretch, &rules) else {
-        return done(stretch.last_offset + 1);
-    };
-    append(context, &topic, queue.key.number % topic.count().max(1), batch, move |stored| {
-        let Err(code) = stored else { return done(end) };
-        let is_final = matches!(
-            code,
-            Code::MessageTooLarge | Code::InvalidRecord | Code::TopicAuthorizationFailed
-        );
-        tracing::warn!(%group, offset = stretch.first_offset, ?code, is_final, "dead letters are not stored");
-        done(if is_final { end } else { stretch.first_offset });
-    });
+/// The letters that wait for another attempt.
+#[derive(Default)]
+pub(super) struct Retries {
+    /// The share partitions for which a timer is set.
+    due: Mutex<HashSet<Key>>,
+    /// When the log has last named each group, on the steady clock.
+    told_ms: Mutex<HashMap<StrBytes, i64>>,
 }
 
-/// `None` while the topic is being made. An error is the reason why the settings allow no dead letters.
-fn find_topic(context: &Context, name: &str) -> Result<Option<Arc<Topic>>, &'static str> {
+/// Where the letters of a group go.
+enum Target {
+    Topic(Arc<Topic>),
+    BeingMade,
+    /// The group names no topic, or the cluster has no dead letters.
+    Nowhere,
+}
+
+impl Shares {
+    /// Stores letters. `done` gets the offset below which the records need no letter any more. If that is not their end, the queue is told when
+    /// to try again. This waits for the disk.
+    pub(super) fn send_letters(
+        self: &Arc<Shares>,
+        key: Key,
+        mut letters: Letters,
+        done: impl FnOnce(i64) + Send + 'static,
+    ) {
+        let (context, first) = (&self.states.context, letters.offsets.start);
+        let topic = match target_of(context, &key.group) {
+            Ok(Target::Topic(topic)) => topic,
+            Ok(Target::Nowhere) => return done(letters.offsets.end),
+            Ok(Target::BeingMade) => return done(first),
+            Err(why) => {
+                self.tell_why(&key.group, why);
+                return done(first);
+            }
+        };
+        let (batch, size) = match letters.batch(context.now_ms()) {
+            Ok(built) => built,
+            Err(error) => {
+                self.tell_why(&key.group, &format!("their records cannot be read: {error}"));
+                return done(first);
+            }
+        };
+        let this = Arc::clone(self);
+        append(context, &topic, key.number % topic.count().max(1), batch, move |stored| {
+            match stored {
+                Ok(()) => letters.stored(size),
+                Err(code) if letters.refused(size, code) => {}
+                Err(code) => {
+                    this.tell_why(&key.group, &format!("the topic answers {code:?}"));
+                    return done(first);
+                }
+            }
+            match letters.offsets.is_empty() {
+                true => done(letters.offsets.end),
+                false => Arc::clone(&this.states.context.disk)
+                    .run(move || this.send_letters(key, letters, done)),
+            }
+        });
+    }
+
+    fn tell_why(&self, group: &StrBytes, why: &str) {
+        let context = &self.states.context;
+        let (now_ms, mut told_ms) = (context.now().steady_ms, self.retries.told_ms.lock());
+        told_ms.retain(|_, told_ms| now_ms < *told_ms + TELL_EVERY_MS);
+        if !told_ms.contains_key(group) {
+            told_ms.insert(group.clone(), now_ms);
+            let topic = context.group_settings.queue(&context.options, group).dead_letters;
+            tracing::error!(
+                %group, topic, why,
+                "dead letters wait; mend their topic, or delete errors.deadletterqueue.topic.name of the group to do without them"
+            );
+        }
+    }
+
+    /// Has a share partition try its letters again after a while. The timer does not keep the queue, so that a reset of the offsets holds.
+    pub(super) fn retry_letters(self: &Arc<Shares>, key: Key) {
+        if !self.retries.due.lock().insert(key.clone()) {
+            return;
+        }
+        let this = Arc::clone(self);
+        self.states.context.timers.run_in(AGAIN, move || {
+            this.retries.due.lock().remove(&key);
+            Arc::clone(&this.states.context.disk).run(move || this.resume_letters(key));
+        });
+    }
+
+    fn resume_letters(self: Arc<Shares>, key: Key) {
+        let context = Arc::clone(&self.states.context);
+        let Some(topic) = context.topics.by_id(&key.topic) else { return };
+        if context.elected(&topic, key.number).is_some_and(|elected| elected.is_err()) {
+            return;
+        }
+        // Loading a queue costs a record of the coordinator, so it waits until the letters have a place.
+        if let Err(why) = target_of(&context, &key.group) {
+            self.tell_why(&key.group, why);
+            return self.retry_letters(key);
+        }
+        let queue = self.queue(key.clone(), &topic);
+        queue.resume_letters();
+        queue.when_open(Box::new(move |opened| {
+            // The other code means that the group has no offsets here any more.
+            if opened == Err(Code::NotLeaderOrFollower) {
+                self.retry_letters(key);
+            }
+        }));
+    }
+}
+
+/// Finds the topic for the letters of a group, and makes it if the broker may. An error says what the user has to mend.
+fn target_of(context: &Context, group: &str) -> Result<Target, &'static str> {
+    let Some(name) = context.group_settings.queue(&context.options, group).dead_letters else {
+        return Ok(Target::Nowhere);
+    };
     let (rules, image) =
         (&context.options.shares, context.member.as_ref().map(|member| member.image()));
+    // Brokers of such a cluster may not know the state of a record that waits.
     if image.as_ref().is_some_and(|image| image.features.get("share.version") < Some(&2)) {
-        return Err("the cluster needs share.version=2");
+        tracing::error!(
+            group,
+            "records are archived without dead letters: the cluster needs share.version=2"
+        );
+        return Ok(Target::Nowhere);
     }
-    if loglane::TopicPartition::new(name, 0).is_err()
+    if loglane::TopicPartition::new(&name, 0).is_err()
         || name.starts_with("__")
         || !name.starts_with(&rules.dead_letters_prefix)
     {
@@ -66,72 +163,33 @@ fn find_topic(context: &Context, name: &str) -> Result<Option<Arc<Topic>>, &'sta
             "the name has to be that of a topic, and to begin with errors.deadletterqueue.topic.name.prefix",
         );
     }
-    let Some(topic) = context.topics.by_name(name) else {
-        return match &context.member {
-            _ if !rules.makes_dead_letters => Err("there is no such topic"),
-            Some(member) => {
-                member.create(name, (-1, -1), [(TAKES_THEM, "true".to_owned())]);
-                Ok(None)
-            }
-            None => {
-                let settings = SettingsChange::new().set(TAKES_THEM, "true");
-                let made = settings.and_then(|settings| {
-                    context.topics.create(name, context.options.partitions, &settings)
-                });
-                Ok(made.map_err(|error| code_of(&error)).ok())
-            }
-        };
-    };
+    let Some(topic) = context.topics.by_name(&name) else { return make_topic(context, &name) };
     let setting = match image {
-        Some(image) => image.policies.of_topic(name).get(TAKES_THEM).cloned(),
-        None => held(&context.engine, name).ok().and_then(|mut all| all.remove(TAKES_THEM)),
+        Some(image) => image.policies.of_topic(&name).get(TAKES_THEM).cloned(),
+        None => held(&context.engine, &name).ok().and_then(|mut all| all.remove(TAKES_THEM)),
     };
     match setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
-        true => Ok(Some(topic)),
+        true => Ok(Target::Topic(topic)),
         false => Err("the topic needs errors.deadletterqueue.group.enable=true"),
     }
 }
 
-/// A batch for the first records of a stretch, and the offset behind them. A record that cannot be read any more gets only the headers.
-fn letters(
-    queue: &Queue,
-    log: &Partition,
-    stretch: Stretch,
-    rules: &QueueRules,
-) -> Option<(Vec<u8>, i64)> {
-    // Programs that read dead letters compare these two texts, so they are Kafka's.
-    let why = match stretch.delivery_count >= rules.deliveries_max {
-        true => "Offset delivery count exceeded the threshold.",
-        false => "Offset rejected by client.",
-    };
-    let mut records =
-        log.records(stretch.first_offset).isolation(Isolation::HighWatermark).flatten().peekable();
-    let (mut batch, mut bytes, mut offset) =
-        (BatchBuilder::new(Codec::None), 0, stretch.first_offset);
-    while offset <= stretch.last_offset {
-        let record = rules
-            .copies_records
-            .then(|| records.next_if(|record| record.offset.0 == offset))
-            .flatten();
-        let (key, value) = record.map_or((None, None), |record| (record.key, record.value));
-        let headers = [
-            ("__dlq.errors.topic", queue.topic.name.to_string()),
-            ("__dlq.errors.partition", queue.key.number.to_string()),
-            ("__dlq.errors.offset", offset.to_string()),
-            ("__dlq.errors.group", queue.key.group.to_string()),
-            ("__dlq.errors.delivery.count", stretch.delivery_count.to_string()),
-            ("__dlq.errors.message", why.to_owned()),
-        ];
-        bytes += key.iter().chain(&value).map(|part| part.len()).sum::<usize>();
-        bytes += headers.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
-        if bytes > BATCH_BYTES && offset > stretch.first_offset {
-            break;
-        }
-        let headers = headers.each_ref().map(|(key, value)| (*key, Some(value.as_bytes())));
-        batch.append(queue.context().now_ms(), key.as_deref(), value.as_deref(), &headers).ok()?;
-        offset += 1;
+fn make_topic(context: &Context, name: &str) -> Result<Target, &'static str> {
+    if !context.options.shares.makes_dead_letters {
+        return Err("there is no such topic");
     }
-    Some((batch.build().ok()?, offset))
+    if let Some(member) = &context.member {
+        member.create(name, (-1, -1), [(TAKES_THEM, "true".to_owned())]);
+        return Ok(Target::BeingMade);
+    }
+    let made = SettingsChange::new()
+        .set(TAKES_THEM, "true")
+        .and_then(|settings| context.topics.create(name, context.options.partitions, &settings));
+    match made.map_err(|error| code_of(&error)) {
+        Ok(topic) => Ok(Target::Topic(topic)),
+        Err(Code::TopicAlreadyExists) => Ok(Target::BeingMade),
+        Err(_) => Err("the topic cannot be made"),
+    }
 }
 
 fn append(
@@ -150,6 +208,10 @@ fn append(
             Err(code) => done(Err(code)),
         });
     };
+    // A broker ends the connection of a request that is too large, and tells no code.
+    if batch.len() + REQUEST_HEAD_BYTES > context.options.request_bytes_max {
+        return done(Err(Code::MessageTooLarge));
+    }
     let data = PartitionProduceData::default().with_index(number).with_records(Some(batch.into()));
     let data = TopicProduceData::default().with_topic_id(topic.id).with_partition_data(vec![data]);
     let request =

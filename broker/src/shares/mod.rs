@@ -16,7 +16,7 @@
 //! | `queue.rs` | one partition of one group: workers that wait, and changes on their way to the coordinator |
 //! | `window.rs` | the states of its records, as a state machine |
 //! | `taking.rs` | finds the batches for a worker |
-//! | `dead_letters.rs` | copies records that are put aside to another topic |
+//! | `letters.rs`, `dead_letters.rs` | the letters for records that are put aside, and how they reach their topic |
 //! | `progress.rs` | what leaders and coordinators tell each other |
 //! | `states.rs`, `wire.rs` | how that reaches the coordinator |
 //! | `stored.rs` | the coordinator |
@@ -25,6 +25,7 @@
 #![forbid(unsafe_code)]
 
 mod dead_letters;
+mod letters;
 mod progress;
 mod queue;
 mod session;
@@ -39,13 +40,15 @@ pub(crate) use progress::{Key, Order, Progress};
 pub(crate) use queue::{Queue, Waiter};
 pub(crate) use session::{Session, Sessions};
 pub(crate) use states::States;
-pub(crate) use taking::{Taken, Wish};
+pub(crate) use taking::{Supply, Taken, Wish};
 pub(crate) use window::{Counts, Verdicts};
 pub(crate) use wire::Call;
 
 use crate::context::Context;
 use crate::sync::Mutex;
 use crate::topics::Topic;
+use dead_letters::Retries;
+use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::TopicName;
 use std::collections::{BTreeMap, HashMap};
@@ -59,12 +62,16 @@ pub(crate) struct Shares {
     queues: Mutex<HashMap<Key, Weak<Queue>>>,
     /// The counts of each group and topic since the start.
     counts: Mutex<BTreeMap<(StrBytes, TopicName), Arc<Counts>>>,
+    retries: Retries,
 }
 
 impl Shares {
     pub(crate) fn new(context: &Arc<Context>) -> Arc<Shares> {
-        let (sessions, queues, counts) = Default::default();
-        Arc::new(Shares { states: States::new(context), sessions, queues, counts })
+        let (sessions, queues, counts, retries) = Default::default();
+        Arc::new_cyclic(|this| {
+            let states = States::new(context, this.clone());
+            Shares { states, sessions, queues, counts, retries }
+        })
     }
 
     /// Finds a queue, or begins to load it.
@@ -81,8 +88,29 @@ impl Shares {
         let queue = Queue::new(self, key.clone(), topic);
         queues.insert(key, Arc::downgrade(&queue));
         drop(queues);
-        queue.load();
+        queue.load(topic);
         queue
+    }
+
+    /// Ends a queue whose offsets were reset or deleted. A session may outlive its worker's membership, and would keep the old ones.
+    fn end_queue(&self, key: &Key) {
+        let queue = self.queues.lock().remove(key).and_then(|queue| queue.upgrade());
+        if let Some(queue) = queue {
+            queue.fail(Code::NotLeaderOrFollower);
+        }
+    }
+
+    /// Ends the queues of deleted topics, and of partitions that this broker no longer leads. Their files are closed then, also if a worker keeps
+    /// its session.
+    pub(crate) fn follow_topics(&self) {
+        let queues: Vec<_> = self.queues.lock().values().filter_map(Weak::upgrade).collect();
+        for queue in queues {
+            if self.states.context.topics.by_id(&queue.key.topic).is_none() {
+                queue.fail(Code::UnknownTopicOrPartition);
+            } else if !queue.is_alive() {
+                queue.go_on();
+            }
+        }
     }
 
     fn counts_of(&self, group: &StrBytes, topic: &TopicName) -> Arc<Counts> {

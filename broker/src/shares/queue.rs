@@ -5,10 +5,11 @@
 
 #![forbid(unsafe_code)]
 
+use super::Shares;
+use super::letters::Letters;
 use super::progress::{Key, Order, Progress};
-use super::taking::{Taken, Wish, end_of, find};
+use super::taking::{Supply, Taken, Wish, end_of, find, measure};
 use super::window::{Verdicts, Window};
-use super::{Shares, dead_letters};
 use crate::configs::{QueueRules, QueueStart};
 use crate::context::Context;
 use crate::error::code_of;
@@ -18,6 +19,7 @@ use crate::topics::Topic;
 use loglane::{Error, Offset, OffsetQuery};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
+use loglane_protocol::messages::TopicName;
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -33,9 +35,10 @@ pub(crate) trait Waiter: Send + Sync {
 
 type Then = Box<dyn FnOnce(Result<(), Code>) + Send>;
 
+/// Only an open queue keeps the partition's log, so a session keeps no file of a deleted topic.
 pub(crate) struct Queue {
     pub(super) key: Key,
-    pub(super) topic: Arc<Topic>,
+    topic: TopicName,
     shares: Arc<Shares>,
     inner: Mutex<Inner>,
 }
@@ -53,23 +56,32 @@ struct Open {
     state_epoch: i32,
     window: Window,
     is_writing: bool,
-    is_copying: bool,
+    copying: Copying,
     is_watching: bool,
     has_alarm: bool,
 }
 
+/// What the dead letters of a queue do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Copying {
+    Idle,
+    UnderWay,
+    /// The last attempt has failed, and the next one is not due yet.
+    Paused,
+}
+
 impl Queue {
-    pub(super) fn new(shares: &Arc<Shares>, key: Key, topic: &Arc<Topic>) -> Arc<Queue> {
+    pub(super) fn new(shares: &Arc<Shares>, key: Key, topic: &Topic) -> Arc<Queue> {
         let inner =
             Mutex::new(Inner { open: Ok(None), waiters: VecDeque::new(), unstored: Vec::new() });
-        Arc::new(Queue { key, topic: Arc::clone(topic), shares: Arc::clone(shares), inner })
+        Arc::new(Queue { key, topic: topic.name.clone(), shares: Arc::clone(shares), inner })
     }
 
-    pub(super) fn context(&self) -> &Arc<Context> {
+    fn context(&self) -> &Arc<Context> {
         &self.shares.states.context
     }
 
-    pub(super) fn rules(&self) -> QueueRules {
+    fn rules(&self) -> QueueRules {
         self.context().group_settings.queue(&self.context().options, &self.key.group)
     }
 
@@ -78,9 +90,9 @@ impl Queue {
     }
 
     /// Asks the coordinator how far the group has got.
-    pub(super) fn load(self: &Arc<Queue>) {
+    pub(super) fn load(self: &Arc<Queue>, topic: &Arc<Topic>) {
         let this = Arc::clone(self);
-        self.context().with_leader(&self.topic, self.key.number, move |leader| {
+        self.context().with_leader(topic, self.key.number, move |leader| {
             let Ok(leader) = leader.inspect_err(|code| this.fail(*code)) else { return };
             let given = Progress { leader_epoch: leader.epoch(), ..Progress::default() };
             Arc::clone(&this.shares.states).ask(
@@ -90,7 +102,10 @@ impl Queue {
                 move |stored| {
                     Arc::clone(&this.context().disk).run(move || {
                         let open = stored.and_then(|stored| this.open(leader, &stored));
-                        this.inner.lock().open = open.map(Some).map_err(for_workers);
+                        // The topic may have been deleted meanwhile.
+                        if let loading @ Ok(None) = &mut this.inner.lock().open {
+                            *loading = open.map(Some).map_err(for_workers);
+                        }
                         this.go_on();
                     });
                 },
@@ -114,19 +129,20 @@ impl Queue {
             }
         };
         let window =
-            Window::new(stored, start, self.shares.counts_of(&self.key.group, &self.topic.name));
+            Window::new(stored, start, self.shares.counts_of(&self.key.group, &self.topic));
         Ok(Open {
             leader,
             state_epoch: stored.state_epoch,
             window,
             is_writing: false,
-            is_copying: false,
+            copying: Copying::Idle,
             is_watching: false,
             has_alarm: false,
         })
     }
 
-    fn fail(self: &Arc<Queue>, code: Code) {
+    /// Ends the queue. The next request of a worker loads a new one.
+    pub(super) fn fail(self: &Arc<Queue>, code: Code) {
         self.inner.lock().open = Err(for_workers(code));
         self.go_on();
     }
@@ -144,7 +160,7 @@ impl Queue {
         let (rules, mut inner) = (self.rules(), self.inner.lock());
         let Some(open) = inner.open()? else { return Ok(Taken::Nothing) };
         let log = open.leader.log().clone();
-        open.window.skip(0..log.log_start_offset().0);
+        open.window.follow_log_start(log.log_start_offset().0);
         let offer = open
             .window
             .offer(wish.records, &rules)
@@ -167,6 +183,17 @@ impl Queue {
             .map_or(Taken::Nothing, |open| found.lock(&mut open.window, worker, until_ms)))
     }
 
+    /// Tells how much a worker would find, without locking records for it.
+    pub(crate) fn supply(&self, bytes_min: u64) -> Result<Supply, Code> {
+        let (rules, mut inner) = (self.rules(), self.inner.lock());
+        let Some(open) = inner.open()? else { return Ok(Supply::Nothing) };
+        let log = open.leader.log().clone();
+        open.window.follow_log_start(log.log_start_offset().0);
+        let next = open.window.next(&rules);
+        drop(inner);
+        Ok(next.map_or(Supply::Nothing, |next| measure(log, next, bytes_min, &rules)))
+    }
+
     /// Wakes a request when there may be records for it. Requests have their turns in the order in which they came.
     pub(crate) fn wait(self: &Arc<Queue>, waiter: Weak<dyn Waiter>) {
         let mut inner = self.inner.lock();
@@ -178,8 +205,17 @@ impl Queue {
         self.go_on();
     }
 
+    /// Calls `then` when the queue is loaded, and the coordinator has committed its changes so far.
+    pub(super) fn when_open(self: &Arc<Queue>, then: Then) {
+        self.inner.lock().unstored.push(then);
+        self.go_on();
+    }
+
     /// Takes the verdicts of a worker. `then` runs when the coordinator has committed them.
     pub(crate) fn acknowledge(self: &Arc<Queue>, worker: &StrBytes, all: &[Verdicts], then: Then) {
+        if all.is_empty() {
+            return self.when_open(then);
+        }
         let (rules, now_ms, mut inner) =
             (self.rules(), self.context().now().steady_ms, self.inner.lock());
         let open = inner.open().and_then(|open| open.ok_or(Code::InvalidRecordState));
@@ -242,21 +278,36 @@ impl Queue {
         });
     }
 
-    /// Has another thread copy the first records that are put aside. After a failure it tries again.
+    /// Has another thread write the dead letters of the first records that wait for them.
     fn copy(self: &Arc<Queue>, open: &mut Open) {
-        let Some(stretch) = open.window.to_copy().filter(|_| !open.is_copying) else { return };
-        open.is_copying = true;
-        let (this, log) = (Arc::clone(self), open.leader.log().clone());
+        if open.copying != Copying::Idle {
+            return;
+        }
+        let Some(records) = open.window.to_copy() else { return };
+        open.copying = Copying::UnderWay;
+        let (this, offsets) = (Arc::clone(self), records.offsets.clone());
+        let letters =
+            Letters::new(self.key.clone(), open.leader.log().clone(), records, &self.rules());
         self.context().disk.run(move || {
-            dead_letters::copy(&Arc::clone(&this), &log, stretch, move |end| {
-                let pause = if end > stretch.first_offset { Duration::ZERO } else { LOOK_EVERY };
-                Arc::clone(&this.context().timers).run_in(pause, move || {
-                    this.change(|open| {
-                        open.is_copying = false;
-                        open.window.copied(stretch.first_offset..end);
-                    });
+            Arc::clone(&this.shares).send_letters(this.key.clone(), letters, move |end| {
+                let has_failed = end < offsets.end;
+                this.change(|open| {
+                    open.copying = if has_failed { Copying::Paused } else { Copying::Idle };
+                    open.window.copied(offsets.start..end);
                 });
+                if has_failed {
+                    this.shares.retry_letters(this.key.clone());
+                }
             });
+        });
+    }
+
+    /// Tries the dead letters again after a failure.
+    pub(super) fn resume_letters(self: &Arc<Queue>) {
+        self.change(|open| {
+            if open.copying == Copying::Paused {
+                open.copying = Copying::Idle;
+            }
         });
     }
 

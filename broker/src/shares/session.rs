@@ -32,6 +32,8 @@ struct State {
     wanted: BTreeSet<Place>,
     /// The worker may have locks in all of these, also if it no longer wants their records.
     queues: HashMap<Place, Arc<Queue>>,
+    /// The error codes of the partitions in the last response to a fetch.
+    told: HashMap<Place, i16>,
 }
 
 impl Sessions {
@@ -56,7 +58,7 @@ impl Sessions {
         let session = Arc::new(Session {
             group,
             worker,
-            state: Mutex::new(State { epoch: Some(1), wanted: BTreeSet::new(), queues }),
+            state: Mutex::new(State { epoch: Some(1), queues, ..State::default() }),
         });
         all.insert(key, Arc::downgrade(&session));
         Ok(session)
@@ -94,6 +96,9 @@ impl Session {
         state.wanted.extend(more);
         for place in fewer {
             state.wanted.remove(&place);
+            if state.queues.get(&place).is_some_and(|queue| !queue.is_alive()) {
+                state.queues.remove(&place);
+            }
         }
         let mut wanted: Vec<Place> = state.wanted.iter().copied().collect();
         let turn = state.epoch.unwrap_or(0).unsigned_abs() as usize % wanted.len().max(1);
@@ -115,6 +120,15 @@ impl Session {
             self.state.lock().queues.insert((topic.id, number), Arc::clone(&queue));
             queue
         })
+    }
+
+    /// Whether the last response to a fetch had this error for the partition.
+    pub(crate) fn has_told(&self, place: Place, code: Code) -> bool {
+        self.state.lock().told.get(&place) == Some(&code.code())
+    }
+
+    pub(crate) fn set_told(&self, codes: impl Iterator<Item = (Place, i16)>) {
+        self.state.lock().told = codes.filter(|(_, code)| *code != 0).collect();
     }
 
     pub(crate) fn is_open(&self) -> bool {

@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::Shares;
 use super::progress::{Key, Order, Progress};
 use super::stored::Stored;
 use super::wire::{Asked, Then};
@@ -12,7 +13,7 @@ use crate::gather::Gather;
 use crate::internal::SHARE_GROUPS;
 use crate::topics::Topic;
 use loglane_protocol::ResponseError as Code;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// An order that reaches no coordinator is repeated after this time, and this often. Together that outlasts the election after a kill.
@@ -23,15 +24,17 @@ pub(crate) struct States {
     pub(super) context: Arc<Context>,
     topic: InternalTopic<Stored>,
     couriers: Option<Couriers<Asked>>,
+    shares: Weak<Shares>,
 }
 
 impl States {
-    pub(super) fn new(context: &Arc<Context>) -> Arc<States> {
+    pub(super) fn new(context: &Arc<Context>, shares: Weak<Shares>) -> Arc<States> {
         let couriers = context.member.as_ref().map(|member| member.couriers());
         Arc::new(States {
             context: Arc::clone(context),
             topic: InternalTopic::new(SHARE_GROUPS),
             couriers,
+            shares,
         })
     }
 
@@ -53,6 +56,7 @@ impl States {
 
     /// Has this broker carry an order out, if it is the coordinator.
     pub(crate) fn here(&self, key: Key, order: Order, given: Progress, then: Then) {
+        let then = self.ending_queue(&key, order, then);
         match part_of(&self.topic.parts(&self.context, &()), &key.text()) {
             Some(part) => part.run(move |turn| match turn {
                 Ok(turn) => turn.obey(&key, order, &given, then),
@@ -60,6 +64,20 @@ impl States {
             }),
             None => then(Err(Code::CoordinatorNotAvailable)),
         }
+    }
+
+    /// Lets an order that replaces the state of a partition end its queue at this broker. A leader elsewhere is fenced at its next write.
+    fn ending_queue(&self, key: &Key, order: Order, then: Then) -> Then {
+        if !matches!(order, Order::Initialize | Order::Delete) {
+            return then;
+        }
+        let (shares, key) = (self.shares.clone(), key.clone());
+        Box::new(move |told| {
+            if let Some(shares) = shares.upgrade().filter(|_| told.is_ok()) {
+                shares.end_queue(&key);
+            }
+            then(told);
+        })
     }
 
     /// Has the coordinator carry an order out, wherever it is.

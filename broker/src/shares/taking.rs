@@ -33,6 +33,14 @@ pub(crate) enum Taken {
     OnDisk,
 }
 
+/// What a share partition has for a request that waits for some bytes.
+pub(crate) enum Supply {
+    Nothing,
+    /// The log has only this many bytes from the first available offset on.
+    Few((Partition, Offset), u64),
+    Enough,
+}
+
 /// Batches that were found without the lock of their queue.
 pub(super) struct Found {
     lease: Lease,
@@ -47,6 +55,26 @@ pub(super) fn end_of(log: &Partition, rules: &QueueRules) -> i64 {
     match rules.isolation {
         Isolation::ReadCommitted => log.last_stable_offset().min(log.high_watermark()).0,
         _ => log.high_watermark().0,
+    }
+}
+
+/// Measures the log from an offset on, without waiting for the disk. Records that are not in memory or in an older segment count as enough. So do
+/// those that cannot be read: the attempt to take them says why.
+pub(super) fn measure(log: Partition, from: i64, bytes_min: u64, rules: &QueueRules) -> Supply {
+    let end = end_of(&log, rules);
+    if from >= end {
+        return Supply::Nothing;
+    }
+    let options = FetchOptions {
+        max_bytes: bytes_min,
+        isolation: rules.isolation,
+        ..FetchOptions::default()
+    };
+    match log.try_fetch(Offset(from), &options) {
+        Ok(Some(lease)) if lease.next_offset().0 >= end => {
+            Supply::Few((log, Offset(from)), lease.bytes())
+        }
+        _ => Supply::Enough,
     }
 }
 

@@ -7,6 +7,9 @@
 //! ```
 //!
 //! The runs cover all offsets from `start` to `end`. Records below `start` are done, and those from `end` on were never given.
+//!
+//! The limit of records in flight counts from the first record that workers still have to finish. So neither a record that waits for its dead
+//! letter nor a lock on a deleted record holds the workers back, though both hold `start` back.
 
 #![forbid(unsafe_code)]
 
@@ -28,12 +31,29 @@ const REJECT: i8 = 3;
 pub(super) const RENEW: i8 = 4;
 /// A response passes over at most this many records of other workers, since it has their bytes too.
 const PASSED_MAX: i64 = 64;
+/// At most this many runs lie before the records in flight, since each snapshot of the coordinator has them all.
+const RUNS_BEHIND_MAX: usize = 4_000;
 
 /// What a worker says of records in a row: one verdict for all of them, or one for each.
 pub(crate) struct Verdicts {
     pub(crate) first: i64,
     pub(crate) last: i64,
     pub(crate) kinds: Vec<i8>,
+}
+
+/// Why a record is archived with a dead letter.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Reason {
+    Rejected,
+    TooManyDeliveries,
+}
+
+/// Records in a row that wait for their dead letters.
+pub(super) struct Archiving {
+    pub(super) offsets: Range<i64>,
+    pub(super) delivery_count: i16,
+    /// `None` if an earlier leader has decided on them.
+    pub(super) reason: Option<Reason>,
 }
 
 /// Counts records for the monitor.
@@ -62,6 +82,8 @@ struct Run {
     together: i64,
     /// The worker that has them, and until when on the steady clock.
     lock: Option<(StrBytes, i64)>,
+    /// Why the records wait for dead letters.
+    reason: Option<Reason>,
 }
 
 impl Run {
@@ -86,6 +108,8 @@ impl Run {
 pub(super) struct Window {
     start: i64,
     end: i64,
+    /// The log has no records below this offset.
+    log_start: i64,
     /// By their first offsets.
     runs: BTreeMap<i64, Run>,
     /// What the coordinator has not heard yet. An empty list means that only the start has moved.
@@ -97,7 +121,8 @@ impl Window {
     /// Goes on from what the coordinator has stored. `start` takes the place of its start.
     pub(super) fn new(stored: &Progress, start: i64, counts: Arc<Counts>) -> Window {
         let changes = (start != stored.start).then(Vec::new);
-        let mut window = Window { start, end: start, runs: BTreeMap::new(), changes, counts };
+        let mut window =
+            Window { start, end: start, log_start: 0, runs: BTreeMap::new(), changes, counts };
         for one in merged(stored.stretches.iter(), start) {
             let state =
                 Some(one.delivery_state).filter(|state| (ACCEPTED..=ARCHIVED).contains(state));
@@ -116,7 +141,14 @@ impl Window {
         if to > self.end {
             self.runs.insert(
                 self.end,
-                Run { end: to, state: AVAILABLE, count: 0, together: to - self.end, lock: None },
+                Run {
+                    end: to,
+                    state: AVAILABLE,
+                    count: 0,
+                    together: to - self.end,
+                    lock: None,
+                    reason: None,
+                },
             );
             self.end = to;
         }
@@ -138,10 +170,21 @@ impl Window {
         }
     }
 
+    /// How many records from `end` on may be given now.
+    fn room(&self, rules: &QueueRules) -> i64 {
+        let mut runs = self.runs.iter().take(RUNS_BEHIND_MAX);
+        let from = match runs.find(|(_, run)| run.state == AVAILABLE && run.end > self.log_start) {
+            Some((first, _)) => *first,
+            None if self.runs.len() < RUNS_BEHIND_MAX => self.end,
+            None => return 0,
+        };
+        rules.locks_max - (self.end - from)
+    }
+
     /// The first offset that a worker could get. `None` while the window is full.
     pub(super) fn next(&self, rules: &QueueRules) -> Option<i64> {
         let free = self.runs.iter().find(|(_, run)| run.is_free()).map(|(first, _)| *first);
-        free.or((self.end - self.start < rules.locks_max).then_some(self.end))
+        free.or_else(|| (self.room(rules) > 0).then_some(self.end))
     }
 
     /// The offsets among which a worker finds `wanted` records, and whether it may get the rest of their last batch too.
@@ -173,7 +216,7 @@ impl Window {
                 return Some((from..to, true));
             }
         }
-        let new = wanted.min(rules.locks_max - (self.end - self.start));
+        let new = wanted.min(self.room(rules));
         Some((from..if new > 0 { self.end.saturating_add(new) } else { to }, true))
     }
 
@@ -221,6 +264,12 @@ impl Window {
         }
     }
 
+    /// Passes over what the log has deleted. A worker that has such a record may still finish it.
+    pub(super) fn follow_log_start(&mut self, log_start: i64) {
+        self.log_start = log_start;
+        self.skip(self.start..log_start);
+    }
+
     /// Takes all verdicts of a worker, or none of them.
     pub(super) fn acknowledge(
         &mut self,
@@ -229,19 +278,26 @@ impl Window {
         now_ms: i64,
         rules: &QueueRules,
     ) -> Result<(), Code> {
-        let mut before = -1;
+        // The last offset of the verdicts before, and whether they leave it locked.
+        let (mut before, mut is_renewed) = (0, true);
         for Verdicts { first, last, kinds } in all {
             let is_known = |kind: &i8| (GAP..=RENEW).contains(kind);
             let is_whole = || kinds.len() == 1 || kinds.len() as u64 == last.abs_diff(*first) + 1;
-            if *first <= before || last < first || !is_whole() || !kinds.iter().all(is_known) {
+            if *first < before || last < first || !is_whole() || !kinds.iter().all(is_known) {
                 return Err(Code::InvalidRequest);
             }
-            before = *last;
+            // Verdicts may begin at the offset where those before them end, as in Kafka.
+            let is_settled = *first == before && !is_renewed && *first >= self.start;
+            (before, is_renewed) = (*last, kinds.last() == Some(&RENEW));
             // Records below the start are done, so a verdict that comes twice does no harm.
             let mut runs = self.runs.range(..=last).rev().take_while(|(_, run)| run.end > *first);
             let is_own =
                 runs.all(|(_, run)| run.lock.as_ref().is_some_and(|(holder, _)| holder == worker));
-            if *last >= self.end || !is_own || (kinds.contains(&RENEW) && !rules.renews) {
+            if *last >= self.end
+                || !is_own
+                || is_settled
+                || (kinds.contains(&RENEW) && !rules.renews)
+            {
                 return Err(Code::InvalidRecordState);
             }
         }
@@ -282,20 +338,37 @@ impl Window {
     }
 
     /// The first records that wait for their copy to the topic of dead letters.
-    pub(super) fn to_copy(&self) -> Option<Stretch> {
-        self.runs
-            .iter()
-            .find(|(_, run)| run.state == ARCHIVING)
-            .map(|(first, run)| run.stored(*first))
+    pub(super) fn to_copy(&self) -> Option<Archiving> {
+        let (first, run) = self.runs.iter().find(|(_, run)| run.state == ARCHIVING)?;
+        Some(Archiving { offsets: *first..run.end, delivery_count: run.count, reason: run.reason })
     }
 
     pub(super) fn copied(&mut self, offsets: Range<i64>) {
-        self.settle(offsets, |_, run| (run.state == ARCHIVING).then_some(ARCHIVED));
+        self.settle(offsets, |_, run| {
+            run.reason = None;
+            (run.state == ARCHIVING).then_some(ARCHIVED)
+        });
+    }
+
+    /// Joins the runs that have the same fate, as far as workers have finished all of them.
+    fn join_runs(&mut self) {
+        let in_flight = self.runs.iter().find(|(_, run)| run.state == AVAILABLE);
+        let to = in_flight.map_or(self.end, |(first, _)| *first);
+        let mut joined: Vec<(i64, Run)> = Vec::new();
+        for (first, run) in self.runs.extract_if(..to, |_, _| true) {
+            let fate = |run: &Run| (run.state, run.count, run.reason);
+            match joined.last_mut() {
+                Some((_, last)) if fate(last) == fate(&run) => last.end = run.end,
+                _ => joined.push((first, run)),
+            }
+        }
+        self.runs.extend(joined);
     }
 
     /// What has changed since the last call, for the coordinator.
     pub(super) fn take_changes(&mut self) -> Option<Progress> {
         let stretches = self.changes.take()?;
+        self.join_runs();
         let complete: i64 = self
             .runs
             .iter()
@@ -316,13 +389,16 @@ impl Window {
     }
 }
 
-fn state_after(verdict: i8, first: i64, run: &Run, rules: &QueueRules, counts: &Counts) -> i8 {
+fn state_after(verdict: i8, first: i64, run: &mut Run, rules: &QueueRules, counts: &Counts) -> i8 {
     match verdict {
         ACCEPT => ACCEPTED,
         RELEASE if run.count < rules.deliveries_max => AVAILABLE,
         RELEASE | REJECT => {
             counts.put_aside.fetch_add(run.end.abs_diff(first), Relaxed);
-            if rules.dead_letters.is_some() { ARCHIVING } else { ARCHIVED }
+            let reason =
+                if verdict == REJECT { Reason::Rejected } else { Reason::TooManyDeliveries };
+            run.reason = rules.dead_letters.is_some().then_some(reason);
+            if run.reason.is_some() { ARCHIVING } else { ARCHIVED }
         }
         _ => ARCHIVED,
     }
@@ -388,6 +464,26 @@ mod tests {
             }
         }
         assert_eq!(window.counts.read()[2], 1);
+    }
+
+    #[test]
+    fn workers_pass_waiting_dead_letters_until_the_state_would_be_too_large() {
+        let (mut window, mut rules, [a, _]) = new();
+        rules.dead_letters = Some("dlq.t".to_owned());
+        // One record of 200 is rejected.
+        let rejecting = [[REJECT].as_slice(), &[ACCEPT; 99]].concat();
+        while let Some((offsets, _)) = window.offer(100, &rules) {
+            let (first, last) = (offsets.start, offsets.end - 1);
+            window.lock(offsets, &a, 0);
+            let kinds = if first % 200 == 0 { rejecting.as_slice() } else { &[ACCEPT] };
+            window.acknowledge(&a, &[verdicts(first, last, kinds)], 0, &rules).unwrap();
+            if first % 10_000 == 0 || window.runs.len() >= RUNS_BEHIND_MAX {
+                window.take_changes();
+            }
+        }
+        assert_eq!((window.start, window.end), (0, 399_900));
+        window.copied(0..1);
+        assert_eq!((window.start, window.next(&rules)), (200, Some(399_900)));
     }
 
     #[test]

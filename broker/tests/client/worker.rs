@@ -12,6 +12,7 @@ use loglane_protocol::messages::{ShareFetchRequest, ShareGroupHeartbeatRequest};
 pub(crate) const ACCEPT: i8 = 1;
 pub(crate) const RELEASE: i8 = 2;
 pub(crate) const REJECT: i8 = 3;
+pub(crate) const RENEW: i8 = 4;
 
 pub(crate) struct Worker {
     client: Client,
@@ -21,7 +22,12 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    pub(crate) fn join(mut client: Client, group: &str, topic: &str) -> Worker {
+    pub(crate) fn join(client: Client, group: &str, topic: &str) -> Worker {
+        Worker::join_for(client, group, topic, 1)
+    }
+
+    /// Joins, and waits until the worker has this many partitions.
+    pub(crate) fn join_for(mut client: Client, group: &str, topic: &str, count: usize) -> Worker {
         let mut beat = ShareGroupHeartbeatRequest::default()
             .with_group_id(text(group).into())
             .with_member_id(text(&loglane::topic_id_text(Uuid::new_v4())))
@@ -31,7 +37,7 @@ impl Worker {
             let response = client.call(&beat, 1);
             beat.member_epoch = response.member_epoch;
             own = response.assignment.and_then(|mut all| all.topic_partitions.pop());
-            own.is_some()
+            own.as_ref().is_some_and(|own| own.partitions.len() >= count)
         });
         let own = own.unwrap();
         let partitions = own
@@ -75,10 +81,22 @@ impl Worker {
         response.responses.into_iter().flat_map(|topic| topic.partitions).collect()
     }
 
+    /// Sends the verdicts without taking records, and returns the code for the first partition.
+    pub(crate) fn acknowledge(&mut self) -> i16 {
+        self.fetch.is_renew_ack = true;
+        let code = self.call()[0].acknowledge_error_code;
+        self.fetch.is_renew_ack = false;
+        code
+    }
+
     /// Closes the session with the last verdicts, and leaves the group.
     pub(crate) fn leave(mut self) {
         self.fetch.share_session_epoch = -1;
         assert!(self.call().iter().all(|one| one.acknowledge_error_code == 0));
-        assert_eq!(self.client.call(&self.beat.with_member_epoch(-1), 1).error_code, 0);
+        self.leave_group();
+    }
+
+    pub(crate) fn leave_group(&mut self) {
+        assert_eq!(self.client.call(&self.beat.clone().with_member_epoch(-1), 1).error_code, 0);
     }
 }

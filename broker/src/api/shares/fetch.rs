@@ -1,4 +1,7 @@
-//! ShareFetch: stores the verdicts that come with it, and then locks further records for the worker. One that finds none waits for them.
+//! ShareFetch: stores the verdicts that come with it, and then locks further records for the worker. One that finds too few waits for them,
+//! and locks none meanwhile.
+//!
+//! An error of a partition ends the wait only if it is news to the worker. Otherwise a worker that keeps the partition would ask without a pause.
 
 #![forbid(unsafe_code)]
 
@@ -10,10 +13,11 @@ use crate::broker::Broker;
 use crate::fields::put_varint;
 use crate::net::{Answer, Response};
 use crate::security::Direction;
-use crate::shares::{Queue, Taken, Waiter, Wish};
+use crate::shares::{Queue, Supply, Taken, Waiter, Wish};
 use crate::sync::Mutex;
 use bytes::{BufMut, BytesMut};
-use loglane::{Lease, Uuid};
+use loglane::{Lease, Offset, Partition, Uuid};
+use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::share_acknowledge_response::{LeaderIdAndEpoch, NodeEndpoint};
 use loglane_protocol::messages::share_fetch_response::AcquiredRecords;
 use loglane_protocol::messages::{ApiKey, ShareFetchRequest, ShareFetchResponse};
@@ -35,10 +39,14 @@ struct Fetch {
     client_id: StrBytes,
     answer: Answer,
     wish: Wish,
+    bytes_min: u64,
     until: Instant,
     queues: Vec<(Place, Arc<Queue>)>,
     found: BTreeMap<Uuid, BTreeMap<i32, Found>>,
 }
+
+/// The logs of the queues that have too few records, each with its first available offset.
+type Few = BTreeMap<Place, (Partition, Offset)>;
 
 /// What the response tells of a partition.
 #[derive(Default)]
@@ -67,7 +75,16 @@ pub(super) fn handle(
     let sender = match sender {
         Ok(sender) => sender,
         Err(refusal) => {
-            answer.send(&refused!(ShareFetchResponse::default(), refusal));
+            // A worker asks for a session again at once, so this answer takes as long as an empty one.
+            let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
+            let delay = Duration::from_millis(wait_ms).min(LOOK_EVERY);
+            let is_full = refusal.code == Code::ShareSessionLimitReached;
+            let send = move || answer.send(&refused!(ShareFetchResponse::default(), refusal));
+            if is_full {
+                broker.timers.run_in(delay, send)
+            } else {
+                send()
+            }
             return Ok(());
         }
     };
@@ -98,6 +115,7 @@ pub(super) fn handle(
             is_strict: request.share_acquire_mode == RECORD_LIMIT,
             may_wait: false,
         },
+        bytes_min: u64::try_from(request.min_bytes).unwrap_or(0).min(bytes),
         until: Instant::now() + wait,
         queues: Vec::new(),
         found: BTreeMap::new(),
@@ -126,15 +144,38 @@ impl Fetch {
     }
 
     fn find_queues(&mut self, wanted: &[Place]) {
+        let mut has_news = false;
         for place in wanted {
             match self.sender.queue(*place) {
                 Ok(queue) => self.queues.push((*place, queue)),
-                Err(code) => self.of(*place).code = code.code(),
+                Err(code) => {
+                    has_news |= !self.sender.session.has_told(*place, code);
+                    self.of(*place).code = code.code();
+                }
             }
+        }
+        // As in Kafka, a partition that is missing or forbidden does not end the wait for the others.
+        if has_news && self.queues.is_empty() {
+            self.until = Instant::now();
         }
         if wanted.len() - self.queues.len() > UNKNOWN_MAX {
             self.sender.session.close();
         }
+    }
+
+    /// Notes that a queue has failed. The next request loads it anew, so this one does not wait long.
+    fn lose_queue(&mut self, place: Place, code: Code) {
+        let is_news = !self.sender.session.has_told(place, code);
+        let left = if is_news { Duration::ZERO } else { LOOK_EVERY };
+        self.until = self.until.min(Instant::now() + left);
+        self.of(place).code = code.code();
+        for (_, queue) in self.queues.extract_if(.., |(other, _)| *other == place) {
+            queue.go_on();
+        }
+    }
+
+    fn time_left(&self) -> Duration {
+        self.until.saturating_duration_since(Instant::now())
     }
 
     /// Goes on on the event loop of the client.
@@ -145,6 +186,14 @@ impl Fetch {
 
     fn look(mut self) {
         let is_over = self.client.is_gone() || !self.sender.session.is_open();
+        if self.bytes_min > 1
+            && !is_over
+            && !self.wish.may_wait
+            && let Some(few) = self.too_few()
+            && !self.time_left().is_zero()
+        {
+            return self.wait(few);
+        }
         let (mut wish, mut is_on_disk) = (self.wish, false);
         for (place, queue) in self.queues.clone() {
             if is_over || wish.records <= 0 || wish.bytes == 0 {
@@ -165,34 +214,69 @@ impl Fetch {
                     is_on_disk = true;
                     break;
                 }
-                Err(code) => self.of(place).code = code.code(),
+                Err(code) => self.lose_queue(place, code),
             }
         }
         if is_on_disk && wish.records == self.wish.records {
             self.wish.may_wait = true;
             return Arc::clone(&self.sender.broker).disk.run(move || self.look());
         }
-        let left = self.until.saturating_duration_since(Instant::now());
-        match is_over
-            || left.is_zero()
-            || self.all().any(|found| found.code != 0 || found.lease.is_some())
+        match is_over || self.time_left().is_zero() || self.all().any(|found| found.lease.is_some())
         {
             true => self.send(),
-            false => self.wait(left.min(LOOK_EVERY)),
+            false => self.wait(Few::new()),
         }
     }
 
-    fn wait(self, time: Duration) {
-        let (queues, timers) = (self.queues.clone(), Arc::clone(&self.sender.broker.timers));
+    /// Returns the queues that have records, unless these reach the least number of bytes together.
+    fn too_few(&mut self) -> Option<Few> {
+        let (mut few, mut total) = (Few::new(), 0);
+        for (place, queue) in self.queues.clone() {
+            match queue.supply(self.bytes_min) {
+                Ok(Supply::Nothing) => {}
+                Ok(Supply::Few(from, bytes)) => {
+                    total += bytes;
+                    few.insert(place, from);
+                }
+                Ok(Supply::Enough) => return None,
+                Err(code) => self.lose_queue(place, code),
+            }
+        }
+        (total < self.bytes_min).then_some(few)
+    }
+
+    /// Waits for records. A queue would wake the request at once if it has a few, so the engine watches the logs of such queues.
+    fn wait(self, few: Few) {
+        let (queues, broker) = (self.queues.clone(), Arc::clone(&self.sender.broker));
+        let (time, bytes_min) = (self.time_left().min(LOOK_EVERY), self.bytes_min);
+        let session = Arc::clone(&self.sender.session);
         let waiter: Arc<dyn Waiter> = Arc::new(Mutex::new(Some(self)));
-        queues.iter().for_each(|(_, queue)| queue.wait(Arc::downgrade(&waiter)));
-        timers.run_in(time, move || {
+        for (place, queue) in &queues {
+            match few.contains_key(place) {
+                true => queue.go_on(),
+                false => queue.wait(Arc::downgrade(&waiter)),
+            }
+        }
+        if !few.is_empty() {
+            let isolation = broker.group_settings.queue(&broker.options, &session.group).isolation;
+            let (logs, waiter) = (Vec::from_iter(few.into_values()), Arc::clone(&waiter));
+            // After an error the timer wakes the request, which then finds the error itself.
+            if let Ok(woken) = broker.engine.long_poll(&logs, bytes_min, time, isolation) {
+                woken.on_ready(move |_| {
+                    waiter.wake();
+                });
+            }
+        }
+        broker.timers.run_in(time, move || {
             waiter.wake();
         });
     }
 
     fn send(self) {
         self.queues.iter().for_each(|(_, queue)| queue.go_on());
+        self.sender.session.set_told(self.found.iter().flat_map(|(topic, partitions)| {
+            partitions.iter().map(|(number, found)| ((*topic, *number), found.code))
+        }));
         let bytes = self.all().flat_map(|found| &found.lease).map(Lease::bytes).sum();
         let throttle_ms = charge(
             &self.sender.broker,
