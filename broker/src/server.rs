@@ -129,9 +129,10 @@ impl Server {
         groups.start();
         let transactions = Transactions::new(&context, &groups);
         let address = endpoints.first().map(|first| format!("{}:{}", first.host, first.port));
-        let program = Answering::start(&groups, address.unwrap_or_default());
+        let shares = Shares::new(&context);
+        let program = Answering::start(&groups, &shares, address.unwrap_or_default());
         let broker = Arc::new(Broker {
-            shares: Shares::new(&context),
+            shares,
             context,
             groups,
             transactions,

@@ -1,8 +1,10 @@
-//! `loglane groups`: list, describe, reset and delete consumer groups. They are those of `loglane serve` and of Apache Kafka.
+//! `loglane groups`: list, describe, reset and delete consumer groups and share groups. They are those of `loglane serve` and of Apache
+//! Kafka.
 
 #![forbid(unsafe_code)]
 
 mod keeper;
+mod share;
 
 use crate::consume::{Members, group_name};
 use crate::failure::{Exit, Failure};
@@ -10,22 +12,22 @@ use crate::output::Output;
 use crate::turns::Patience;
 use crate::{Global, exit_for, times, topics};
 use clap::{Args, Subcommand};
-use keeper::not_found;
 pub(crate) use keeper::{Keeper, has_members};
+use keeper::{Kind, not_found};
 use loglane::{Error, Isolation, Offset, OffsetQuery, PartitionView, TopicPartition, View};
 use loglane_broker::directory::{GroupsView, Place};
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
 
 #[derive(Subcommand)]
 pub(crate) enum Groups {
-    /// List groups, also those of Kafka's clients; works while a broker or another process writes
+    /// List groups, also share groups and those of Kafka's clients; works while a broker or another process writes
     List,
     /// Show the offsets of a group and how many records are left; works while a broker or another process writes
     Describe(Name),
-    /// Move a group in the partitions of a topic; makes the group if there is none. While `loglane serve` runs, the
+    /// Move a group in the partitions of a topic; makes a consumer group if there is none. While `loglane serve` runs, the
     /// broker does it
     Reset(Reset),
     /// Delete a group, or its offsets of one topic. While `loglane serve` runs, the broker does it
@@ -112,7 +114,15 @@ fn list(dir: &Path, out: &mut Output) -> Result<Exit, Failure> {
     let view = View::open_only(dir, |_| false)?;
     let groups = GroupsView::open(dir, None)?;
     let damaged = report_damage(&view, &groups)?;
+    let share_groups = groups.share_groups();
     for (group, places) in groups.groups().0 {
+        if let Some(count) = share_groups.get(&group).map(BTreeMap::len) {
+            out.item(
+                || format!("{group} partitions={count} type=share"),
+                || json!({ "group": group, "partitions": count, "type": "share" }),
+            )?;
+            continue;
+        }
         let count = places.len();
         out.item(
             || format!("{group} partitions={count}"),
@@ -123,7 +133,10 @@ fn list(dir: &Path, out: &mut Output) -> Result<Exit, Failure> {
 }
 
 fn describe(dir: &Path, group: &str, out: &mut Output) -> Result<Exit, Failure> {
-    let groups = GroupsView::open(dir, Some(group))?;
+    let mut groups = GroupsView::open(dir, Some(group))?;
+    if let Some(places) = groups.share_places(group)? {
+        return share::describe(dir, group, (&groups, &places), out);
+    }
     let (mut all, lowered) = groups.groups();
     let places = all.remove(group).ok_or_else(|| not_found(group))?;
     let view = View::open_only(dir, |partition| places.contains_key(partition))?;
@@ -174,7 +187,12 @@ impl Reset {
     fn run(self, dir: &Path, global: &Global, out: &mut Output) -> Result<Exit, Failure> {
         let offsets = self.offsets(dir)?;
         check_idle(dir, &self.group, &self.topic)?;
-        Keeper::find(dir, &self.group, &Patience::of(global))?.commit(&self.group, &offsets)?;
+        let kind = Kind::of(&GroupsView::open(dir, Some(&self.group))?, &self.group);
+        let keeper = Keeper::find(dir, &self.group, &Patience::of(global))?;
+        match kind {
+            Kind::Consumer => keeper.commit(&self.group, &offsets)?,
+            Kind::Share => keeper.reset_share(&self.group, &offsets)?,
+        }
         for (name, offset) in offsets.iter().filter(|_| !global.quiet) {
             out.item(
                 || format!("{name} offset={offset}"),
@@ -223,13 +241,14 @@ impl To {
 impl Delete {
     fn run(self, dir: &Path, global: &Global, out: &mut Output) -> Result<Exit, Failure> {
         let (group, topic) = (&self.group, self.topic.as_deref());
-        let (mut all, _) = GroupsView::open(dir, Some(group))?.groups();
-        let places = all.remove(group).ok_or_else(|| not_found(group))?;
+        let groups = GroupsView::open(dir, Some(group))?;
+        let places = groups.groups().0.remove(group).ok_or_else(|| not_found(group))?;
         let topics: BTreeSet<&str> = places.keys().map(TopicPartition::topic).collect();
         for name in topics.into_iter().filter(|name| topic.is_none_or(|topic| topic == *name)) {
             check_idle(dir, group, name)?;
         }
-        Keeper::find(dir, group, &Patience::of(global))?.delete(group, topic)?;
+        let keeper = Keeper::find(dir, group, &Patience::of(global))?;
+        keeper.delete(group, Kind::of(&groups, group), topic)?;
         if !global.quiet {
             out.item(
                 || match topic {

@@ -20,11 +20,13 @@
 //! | `progress.rs` | what leaders and coordinators tell each other |
 //! | `states.rs`, `wire.rs` | how that reaches the coordinator |
 //! | `stored.rs` | the coordinator |
+//! | `directory.rs` | its records, for the program |
 //! | `worker.rs` | the client behind `loglane consume --share-group` |
 
 #![forbid(unsafe_code)]
 
 mod dead_letters;
+mod directory;
 mod letters;
 mod progress;
 mod queue;
@@ -36,6 +38,7 @@ mod window;
 mod wire;
 pub mod worker;
 
+pub(crate) use directory::StoredStates;
 pub(crate) use progress::{Key, Order, Progress};
 pub(crate) use queue::{Queue, Waiter};
 pub(crate) use session::{Session, Sessions};

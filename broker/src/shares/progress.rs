@@ -5,6 +5,7 @@
 use loglane::{Uuid, topic_id_text};
 use loglane_protocol::StrBytes;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Kafka's numbers of the states that a record is stored with.
 pub(super) const AVAILABLE: i8 = 0;
@@ -85,6 +86,46 @@ impl Default for Progress {
 }
 
 impl Progress {
+    /// The progress of a group that begins at this offset.
+    pub(crate) fn at(start: i64, state_epoch: i32) -> Progress {
+        Progress { state_epoch, start, complete: 0, ..Progress::default() }
+    }
+
+    /// The offset behind the last record that it knows of.
+    pub(crate) fn end(&self) -> i64 {
+        self.stretches.iter().map(|one| one.last_offset + 1).fold(self.start, i64::max)
+    }
+
+    /// How many of these offsets from `start` on are done.
+    pub(crate) fn done_among(&self, offsets: &Range<i64>) -> i64 {
+        self.count(offsets, &[ACCEPTED, ARCHIVED])
+    }
+
+    /// How many records wait for their dead letters.
+    pub(crate) fn archiving(&self) -> i64 {
+        self.count(&(0..i64::MAX), &[ARCHIVING])
+    }
+
+    fn count(&self, offsets: &Range<i64>, states: &[i8]) -> i64 {
+        let all = merged(self.stretches.iter(), self.start.max(offsets.start)).into_iter();
+        let all = all.filter(|one| states.contains(&one.delivery_state));
+        all.map(|one| (offsets.end.min(one.last_offset + 1) - one.first_offset).max(0)).sum()
+    }
+
+    /// What is left of it when the log is truncated to `end`. `None` if it knows of no record from there on.
+    pub(crate) fn cut_at(&self, end: i64) -> Option<Progress> {
+        if self.end() <= end {
+            return None;
+        }
+        let left = self.stretches.iter().filter(|one| one.first_offset < end);
+        let left = left.map(|one| Stretch { last_offset: one.last_offset.min(end - 1), ..*one });
+        Some(Progress {
+            complete: i32::try_from(self.done_among(&(0..end))).unwrap_or(i32::MAX),
+            stretches: left.collect(),
+            ..Progress::at(self.start.min(end), self.state_epoch)
+        })
+    }
+
     /// Adds changes. They may come twice or late, so nothing goes back.
     pub(super) fn add(&mut self, change: &Progress) {
         (self.start, self.complete) =
@@ -145,6 +186,20 @@ mod tests {
             delivery_count,
         };
         all.iter().map(one).collect()
+    }
+
+    #[test]
+    fn a_truncation_leaves_what_is_known_of_earlier_records() {
+        let stretches = of(&[(5, 5, ARCHIVING, 1), (6, 9, ACCEPTED, 1), (12, 13, ARCHIVED, 1)]);
+        let progress = Progress { stretches, ..Progress::at(5, 1) };
+        assert_eq!((progress.done_among(&(8..13)), progress.archiving()), (3, 1));
+        assert_eq!(progress.cut_at(14), None);
+        let stretches = of(&[(5, 5, ARCHIVING, 1), (6, 7, ACCEPTED, 1)]);
+        assert_eq!(
+            progress.cut_at(8),
+            Some(Progress { stretches, complete: 2, ..Progress::at(5, 1) })
+        );
+        assert_eq!(progress.cut_at(3), Some(Progress::at(3, 1)));
     }
 
     #[test]

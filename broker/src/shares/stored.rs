@@ -76,7 +76,15 @@ impl State for Stored {
 }
 
 impl Stored {
-    fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Option<()> {
+    pub(super) fn get(&self, key: &Key) -> Option<&Progress> {
+        self.entries.get(key).map(|entry| &entry.progress)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = (&Key, &Progress)> {
+        self.entries.iter().map(|(key, entry)| (key, &entry.progress))
+    }
+
+    pub(super) fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Option<()> {
         let (kind, fields) = numbered(key)?;
         let ShareSnapshotKey { group_id, topic_id, partition } = read_key(fields)?;
         let key = Key { group: group_id, topic: topic_id, number: partition };
@@ -115,7 +123,7 @@ impl Stored {
     }
 
     /// Carries an order out in memory, and returns the record of it.
-    fn change(
+    pub(super) fn change(
         &mut self,
         key: &Key,
         order: Order,

@@ -1,4 +1,7 @@
 //! A member of a share group, for `loglane consume --share-group`. It speaks Kafka's protocol in plain text, one request at a time.
+//!
+//! It reads all partitions of its topic, and not only those that are assigned to it. A killed member keeps its assignment until its session is
+//! over, and nobody else would read these partitions meanwhile. The locks of the leader still give each record to one worker.
 
 #![forbid(unsafe_code)]
 
@@ -8,6 +11,7 @@ use bytes::Bytes;
 use loglane::{Uuid, topic_id_text};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use loglane_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use loglane_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
@@ -17,9 +21,9 @@ use loglane_protocol::messages::share_acknowledge_request::{
 };
 use loglane_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic};
 use loglane_protocol::messages::{
-    DescribeConfigsRequest, FindCoordinatorRequest, GroupId, IncrementalAlterConfigsRequest,
-    MetadataRequest, ShareAcknowledgeRequest, ShareFetchRequest, ShareGroupHeartbeatRequest,
-    TopicName,
+    DescribeConfigsRequest, DescribeShareGroupOffsetsRequest, FindCoordinatorRequest, GroupId,
+    IncrementalAlterConfigsRequest, MetadataRequest, ShareAcknowledgeRequest, ShareFetchRequest,
+    ShareGroupHeartbeatRequest, TopicName,
 };
 use loglane_protocol::{Request, StrBytes};
 use std::collections::btree_map::Entry;
@@ -60,9 +64,12 @@ pub struct Worker {
     beat: (ShareGroupHeartbeatRequest, Instant),
     coordinator: Address,
     topic: TopicName,
+    /// Nil until the group has assigned a partition.
     topic_id: Uuid,
     /// The partitions that the worker reads, by their leaders.
     leaders: BTreeMap<Address, BTreeSet<i32>>,
+    /// The leaders have loaded the states of all these partitions.
+    are_loaded: bool,
     /// Each connection has the epoch of its session.
     connections: BTreeMap<Address, (Connection, i32)>,
     /// The broker that has given the last records.
@@ -95,6 +102,7 @@ impl Worker {
             topic,
             topic_id,
             leaders,
+            are_loaded: false,
             connections,
             last,
         };
@@ -172,29 +180,39 @@ impl Worker {
         self.beat.0.member_epoch = response.member_epoch;
         self.beat.1 = Instant::now()
             + Duration::from_millis(response.heartbeat_interval_ms.unsigned_abs().into());
-        let Some(own) = response.assignment.and_then(|mut all| all.topic_partitions.pop()) else {
+        if let Some(own) = response.assignment.and_then(|mut all| all.topic_partitions.pop()) {
+            self.topic_id = own.topic_id;
+        }
+        if self.topic_id.is_nil() {
             return Ok(());
-        };
+        }
         let topic = MetadataRequestTopic::default().with_name(Some(self.topic.clone()));
         let known = self.ask(
             &MetadataRequest::default()
                 .with_topics(Some(vec![topic]))
                 .with_allow_auto_topic_creation(false),
         )?;
-        self.topic_id = own.topic_id;
-        for partition in known
-            .topics
-            .iter()
-            .flat_map(|topic| &topic.partitions)
-            .filter(|one| own.partitions.contains(&one.partition_index))
-        {
+        let mut leaders: BTreeMap<Address, BTreeSet<i32>> = BTreeMap::new();
+        for partition in known.topics.iter().flat_map(|topic| &topic.partitions) {
             let leader = known.brokers.iter().find(|broker| broker.node_id == partition.leader_id);
             let leader = leader.ok_or_else(|| io::Error::other("a partition has no leader"))?;
-            self.leaders
-                .entry(address_of(&leader.host, leader.port))
-                .or_default()
-                .insert(partition.partition_index);
+            let address = address_of(&leader.host, leader.port);
+            leaders.entry(address).or_default().insert(partition.partition_index);
         }
+        self.are_loaded &= leaders == self.leaders;
+        self.leaders = leaders;
+        Ok(())
+    }
+
+    /// Waits until the leaders have loaded the states of the partitions. Until then an empty response says nothing.
+    fn load(&mut self) -> io::Result<()> {
+        for (leader, numbers) in self.leaders.clone() {
+            self.last = leader;
+            self.fetch(&numbers, 0)?;
+            // A leader answers an acknowledgement without verdicts when it has the state.
+            self.acknowledge(numbers.iter().map(|number| (*number, Vec::new())).collect(), false)?;
+        }
+        self.are_loaded = true;
         Ok(())
     }
 
@@ -204,49 +222,62 @@ impl Worker {
     /// As [`Worker::join`].
     pub fn take(&mut self, count: i32) -> io::Result<Option<Vec<Delivery>>> {
         self.stay()?;
+        if !self.are_loaded {
+            self.load()?;
+        }
         let mut leaders: Vec<_> = self.leaders.clone().into_iter().collect();
         leaders.sort_by_key(|(leader, _)| *leader <= self.last);
-        let mut deliveries = Vec::new();
         for (leader, numbers) in leaders {
-            let partitions = numbers
-                .into_iter()
-                .map(|number| FetchPartition::default().with_partition_index(number));
-            let request = ShareFetchRequest {
-                group_id: Some(self.beat.0.group_id.clone()),
-                member_id: Some(self.beat.0.member_id.clone()),
-                max_wait_ms: WAIT_MS,
-                min_bytes: 1,
-                max_records: count,
-                batch_size: count,
-                share_acquire_mode: 1,
-                topics: vec![FetchTopic {
-                    topic_id: self.topic_id,
-                    partitions: partitions.collect(),
-                }],
-                ..ShareFetchRequest::default()
-            };
             self.last = leader;
-            let response = self.in_session(|epoch| request.with_share_session_epoch(epoch))?;
-            checked(response.error_code, response.error_message)?;
-            for one in response.responses.into_iter().flat_map(|topic| topic.partitions) {
-                checked(one.error_code, one.error_message)?;
-                let offsets = one
-                    .acquired_records
-                    .iter()
-                    .flat_map(|locked| locked.first_offset..=locked.last_offset)
-                    .collect();
-                deliveries.push(Delivery {
-                    partition: one.partition_index,
-                    batches: one.records.unwrap_or_default(),
-                    offsets,
-                });
-            }
-            deliveries.retain(|delivery| !delivery.offsets.is_empty());
+            let deliveries = self.fetch(&numbers, count)?;
             if !deliveries.is_empty() {
-                break;
+                return Ok(Some(deliveries));
             }
         }
-        Ok((!self.leaders.is_empty()).then_some(deliveries))
+        Ok((!self.leaders.is_empty()).then(Vec::new))
+    }
+
+    /// Takes up to `count` records of these partitions from the last broker.
+    fn fetch(&mut self, numbers: &BTreeSet<i32>, count: i32) -> io::Result<Vec<Delivery>> {
+        let partitions =
+            numbers.iter().map(|number| FetchPartition::default().with_partition_index(*number));
+        let request = ShareFetchRequest {
+            group_id: Some(self.beat.0.group_id.clone()),
+            member_id: Some(self.beat.0.member_id.clone()),
+            max_wait_ms: WAIT_MS,
+            min_bytes: 1,
+            max_records: count,
+            batch_size: count,
+            share_acquire_mode: 1,
+            topics: vec![FetchTopic { topic_id: self.topic_id, partitions: partitions.collect() }],
+            ..ShareFetchRequest::default()
+        };
+        let response = self.in_session(|epoch| request.with_share_session_epoch(epoch))?;
+        checked(response.error_code, response.error_message)?;
+        let (mut deliveries, mut result) = (Vec::new(), Ok(()));
+        for one in response.responses.into_iter().flat_map(|topic| topic.partitions) {
+            result = result.and(checked(one.error_code, one.error_message));
+            let locked = one.acquired_records.iter();
+            let offsets = locked.flat_map(|locked| locked.first_offset..=locked.last_offset);
+            let (partition, batches) = (one.partition_index, one.records.unwrap_or_default());
+            deliveries.push(Delivery { partition, batches, offsets: offsets.collect() });
+        }
+        deliveries.retain(|delivery| !delivery.offsets.is_empty());
+        // Records that go back unseen would count as failed deliveries. The error comes again with the next response.
+        if deliveries.is_empty() { result.map(|()| deliveries) } else { Ok(deliveries) }
+    }
+
+    /// How many records of the topic the group has not finished.
+    ///
+    /// # Errors
+    /// As [`Worker::join`].
+    pub fn lag(&mut self) -> io::Result<i64> {
+        let group_id = self.beat.0.group_id.clone();
+        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id, topics: None }];
+        let response = self.ask(&DescribeShareGroupOffsetsRequest { groups })?;
+        let topics = response.groups.iter().flat_map(|group| &group.topics);
+        let own = topics.filter(|topic| topic.topic_id == self.topic_id);
+        Ok(own.flat_map(|topic| &topic.partitions).map(|one| one.lag.max(0)).sum())
     }
 
     /// Tells what has become of records of the last [`Worker::take`], by their partitions and offsets. It is stored when this returns.
@@ -263,6 +294,15 @@ impl Worker {
             };
             partitions.entry(number).or_default().push(batch);
         }
+        self.acknowledge(partitions, verdicts.values().any(|verdict| *verdict == Verdict::Renew))?;
+        self.stay()
+    }
+
+    fn acknowledge(
+        &mut self,
+        partitions: BTreeMap<i32, Vec<AcknowledgementBatch>>,
+        renews: bool,
+    ) -> io::Result<()> {
         let partitions =
             partitions.into_iter().map(|(partition_index, acknowledgement_batches)| {
                 AcknowledgePartition { partition_index, acknowledgement_batches }
@@ -270,7 +310,7 @@ impl Worker {
         let request = ShareAcknowledgeRequest::default()
             .with_group_id(Some(self.beat.0.group_id.clone()))
             .with_member_id(Some(self.beat.0.member_id.clone()))
-            .with_is_renew_ack(verdicts.values().any(|verdict| *verdict == Verdict::Renew))
+            .with_is_renew_ack(renews)
             .with_topics(vec![AcknowledgeTopic {
                 topic_id: self.topic_id,
                 partitions: partitions.collect(),
@@ -281,8 +321,7 @@ impl Worker {
             .responses
             .into_iter()
             .flat_map(|topic| topic.partitions)
-            .try_for_each(|one| checked(one.error_code, one.error_message))?;
-        self.stay()
+            .try_for_each(|one| checked(one.error_code, one.error_message))
     }
 }
 

@@ -88,6 +88,12 @@ impl Group {
         view: &View,
     ) -> Result<Group, Failure> {
         let groups = GroupsView::open(view.dir(), Some(name))?;
+        if groups.share_groups().contains_key(name) {
+            return Err(Failure::new(
+                format!("{name} is a share group, which has no committed offsets"),
+                format!("work in it with --share-group {name}, or name another group"),
+            ));
+        }
         let damaged = check_damage(name, view, &groups)?;
         if args.commit == Commit::Auto
             && view.writer_is_live()

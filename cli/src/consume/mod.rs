@@ -151,7 +151,7 @@ impl Consume {
         if let Some(group) = &self.share_group {
             drop(view);
             let printer = Printer::new(format, &self.key_separator, &self.null_marker, out);
-            return share::run(&self, group, &global.data_dir()?, printer);
+            return share::run(&self, group, global, printer);
         }
         if let Some(doubt) = self.timestamp.filter(|ms| *ms > 0)
             && let Some(doubt) = times::doubt("--timestamp", doubt)

@@ -6,13 +6,12 @@ use super::Consume;
 use super::format::Printer;
 use super::taken::reader_is_gone;
 use crate::failure::{Exit, Failure};
-use crate::stop;
+use crate::{Global, stop};
 use loglane::format::Batches;
 use loglane_broker::directory::RunningBroker;
 use loglane_broker::worker::{Delivery, Verdict, Worker};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Write};
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// A worker takes one record first, and twice as many each time that its reader is quick, up to this number. So a slow one leaves the work to others.
@@ -31,6 +30,8 @@ struct Work<'a> {
     printer: Printer<'a>,
     left: u64,
     follows: bool,
+    /// How many records the group had not finished when none was left for this worker.
+    lag: i64,
     /// When a broker has last answered a fetch.
     heard: Instant,
 }
@@ -38,9 +39,10 @@ struct Work<'a> {
 pub(super) fn run(
     consume: &Consume,
     group: &str,
-    dir: &Path,
+    global: &Global,
     printer: Printer<'_>,
 ) -> Result<Exit, Failure> {
+    let dir = &global.data_dir()?;
     let find = || RunningBroker::find(dir, group).map(|(broker, _)| broker.address().to_owned());
     let mut address = find().ok_or_else(|| {
         Failure::new(
@@ -53,6 +55,7 @@ pub(super) fn run(
         printer,
         left: consume.max_records.unwrap_or(u64::MAX),
         follows: consume.follow,
+        lag: 0,
         heard: Instant::now(),
     };
     loop {
@@ -63,13 +66,28 @@ pub(super) fn run(
             consume.from_beginning || !consume.follow,
         );
         match worker.and_then(|mut worker| work.run(&mut worker)) {
-            Ok(printed) => return Ok(printed.map(|()| Exit::Done)?),
+            Ok(printed) => {
+                if work.lag > 0 && !global.quiet {
+                    tell_lag(work.lag, &consume.topic);
+                }
+                return Ok(printed.map(|()| Exit::Done)?);
+            }
             Err(error)
                 if error.kind() == ErrorKind::InvalidInput
                     || work.heard.elapsed() > PATIENCE
                     || stop::requested() =>
             {
-                let help = "the group must be no consumer group, and the broker's first listener must need neither TLS nor a password";
+                let help = match (find(), error.kind()) {
+                    (None, _) => {
+                        "the broker has ended; start `loglane serve` on this directory again"
+                    }
+                    (_, ErrorKind::Other) => {
+                        "the broker's log may say why, e.g. that its disk is full"
+                    }
+                    _ => {
+                        "the group must be no consumer group, and the broker's first listener must need neither TLS nor a password"
+                    }
+                };
                 return Err(Failure::new(
                     format!("cannot work in share group {group} at {address}: {error}"),
                     help,
@@ -79,6 +97,15 @@ pub(super) fn run(
         }
         address = find().unwrap_or(address);
     }
+}
+
+/// Says that the queue is not empty, though this worker has found nothing more.
+fn tell_lag(lag: i64, topic: &str) {
+    let (records, are) = if lag == 1 { ("record", "is") } else { ("records", "are") };
+    let _ = writeln!(
+        io::stderr(),
+        "{lag} {records} of {topic} {are} not done: the group waits for other workers, a transaction or dead letters"
+    );
 }
 
 impl Work<'_> {
@@ -97,6 +124,7 @@ impl Work<'_> {
             };
             self.heard = Instant::now();
             if deliveries.is_empty() && !self.follows {
+                self.lag = worker.lag()?;
                 break;
             }
             let mut printed = Printed::new();

@@ -6,13 +6,26 @@
 use crate::failure::Failure;
 use crate::turns::{self, Patience};
 use loglane::{Config, Engine, Error, Offset, TopicPartition};
-use loglane_broker::directory::{Deletion, GroupLog, Refusal, RunningBroker};
+use loglane_broker::directory::{Deletion, GroupLog, GroupsView, Refusal, RunningBroker};
 use std::io::{self, Write};
 use std::path::Path;
 
 pub(crate) enum Keeper {
     Own(Engine),
     Broker(RunningBroker),
+}
+
+/// What kind of group is changed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Consumer,
+    Share,
+}
+
+impl Kind {
+    pub(super) fn of(groups: &GroupsView, group: &str) -> Kind {
+        if groups.share_groups().contains_key(group) { Kind::Share } else { Kind::Consumer }
+    }
 }
 
 /// The configuration for a change of groups. The journal is as small as possible.
@@ -69,13 +82,36 @@ impl Keeper {
             Keeper::Own(engine) => Keeper::change(engine, |log| Ok(log.commit(group, offsets)?)),
             Keeper::Broker(broker) => {
                 let all = offsets.iter().map(|(name, offset)| (name.clone(), offset.0));
-                answered(group, &broker, broker.commit(group, all))
+                answered(group, Kind::Consumer, &broker, broker.commit(group, all))
+            }
+        }
+    }
+
+    /// Has a share group begin anew at these offsets.
+    pub(super) fn reset_share(
+        self,
+        group: &str,
+        offsets: &[(TopicPartition, Offset)],
+    ) -> Result<(), Failure> {
+        match self {
+            Keeper::Own(engine) => {
+                let is_there = Keeper::change(engine, |log| Ok(log.reset_share(group, offsets)?))?;
+                is_there.then_some(()).ok_or_else(|| not_found(group))
+            }
+            Keeper::Broker(broker) => {
+                let all = offsets.iter().map(|(name, offset)| (name.clone(), offset.0));
+                answered(group, Kind::Share, &broker, broker.reset_share(group, all))
             }
         }
     }
 
     /// Deletes a group, or its offsets in a topic.
-    pub(crate) fn delete(self, group: &str, topic: Option<&str>) -> Result<(), Failure> {
+    pub(super) fn delete(
+        self,
+        group: &str,
+        kind: Kind,
+        topic: Option<&str>,
+    ) -> Result<(), Failure> {
         match self {
             Keeper::Own(engine) => {
                 let what = topic.map_or(Deletion::Group, Deletion::Topic);
@@ -84,7 +120,7 @@ impl Keeper {
                     false => Err(not_found(group)),
                 }
             }
-            Keeper::Broker(broker) => answered(group, &broker, broker.delete(group, topic)),
+            Keeper::Broker(broker) => answered(group, kind, &broker, broker.delete(group, topic)),
         }
     }
 }
@@ -92,11 +128,16 @@ impl Keeper {
 /// Turns the answer of a running broker into a result.
 fn answered(
     group: &str,
+    kind: Kind,
     broker: &RunningBroker,
     answer: io::Result<Option<Refusal>>,
 ) -> Result<(), Failure> {
     match answer {
         Ok(None) => Ok(()),
+        Ok(Some(Refusal::HasMembers)) if kind == Kind::Share => Err(Failure::new(
+            format!("share group {group} has workers at the broker {}", broker.address()),
+            "stop them first; one that was killed stays a member until its session is over, 45 seconds by default",
+        )),
         Ok(Some(Refusal::HasMembers)) => Err(has_members(group, broker)),
         Ok(Some(Refusal::NoSuchGroup)) => Err(not_found(group)),
         Ok(Some(Refusal::Other(why))) => {

@@ -225,7 +225,7 @@ pub(super) fn delete(
     broker.groups.run(&group_id.clone(), move |turn| {
         match allowed.and(turn.map_err(Refusal::from)) {
             Ok(turn) => {
-                turn.delete_share_offsets(&states, &group_id, |id| ids.contains(id), respond)
+                turn.delete_share_offsets(&states, &group_id, |id, _| ids.contains(id), respond)
             }
             Err(refusal) => respond(Err(refusal)),
         }

@@ -5,7 +5,9 @@
 use super::Place;
 use super::ask::{self, Refusal, Request, Response};
 use crate::context::Context;
-use crate::groups::{Committer, Found, Groups, NewOffset, Turn};
+use crate::groups::{Committer, Found, Groups, Turn};
+use crate::shares::Shares;
+use crate::topics::Topic;
 use loglane::Offset;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -37,8 +39,12 @@ pub(crate) struct Answering {
 impl Answering {
     /// `address` is where clients reach the broker. `None` on a file system that has no sockets: the program's commands then wait for the
     /// broker's end.
-    pub(crate) fn start(groups: &Arc<Groups>, address: String) -> Option<Answering> {
-        let started = Answering::try_start(groups, address);
+    pub(crate) fn start(
+        groups: &Arc<Groups>,
+        shares: &Arc<Shares>,
+        address: String,
+    ) -> Option<Answering> {
+        let started = Answering::try_start(groups, shares, address);
         started
             .inspect_err(|error| {
                 tracing::warn!(%error, "`loglane groups` cannot change groups while this broker runs");
@@ -46,14 +52,19 @@ impl Answering {
             .ok()
     }
 
-    fn try_start(groups: &Arc<Groups>, address: String) -> io::Result<Answering> {
+    fn try_start(
+        groups: &Arc<Groups>,
+        shares: &Arc<Shares>,
+        address: String,
+    ) -> io::Result<Answering> {
         let dir = groups.context.options.dir.clone();
         let listener = ask::listen(&dir)?;
         listener.set_nonblocking(true)?;
         let end = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
-        let (ended, groups) = (Arc::clone(&end), Arc::downgrade(groups));
+        let (ended, groups, shares) =
+            (Arc::clone(&end), Arc::downgrade(groups), Arc::downgrade(shares));
         let run = move || {
-            if let Err(error) = run(&listener, &ended, &groups, &address) {
+            if let Err(error) = run(&listener, &ended, &groups, &shares, &address) {
                 tracing::error!(%error, "the program's commands are not answered any more");
             }
         };
@@ -77,6 +88,7 @@ fn run(
     listener: &UnixListener,
     end: &OwnedFd,
     groups: &Weak<Groups>,
+    shares: &Weak<Shares>,
     address: &str,
 ) -> io::Result<()> {
     loop {
@@ -91,8 +103,10 @@ fn run(
         }
         match listener.accept() {
             Ok((client, _)) => {
-                let Some(groups) = groups.upgrade() else { return Ok(()) };
-                if let Err(error) = serve(&groups, address, client) {
+                let Some((groups, shares)) = groups.upgrade().zip(shares.upgrade()) else {
+                    return Ok(());
+                };
+                if let Err(error) = serve(&groups, shares, address, client) {
                     tracing::debug!(%error, "a command of the program has gone");
                 }
             }
@@ -105,14 +119,20 @@ fn run(
     }
 }
 
-fn serve(groups: &Arc<Groups>, address: &str, mut client: UnixStream) -> io::Result<()> {
+fn serve(
+    groups: &Arc<Groups>,
+    shares: Arc<Shares>,
+    address: &str,
+    mut client: UnixStream,
+) -> io::Result<()> {
     client.set_nonblocking(false)?;
     let user = rustix::net::sockopt::socket_peercred(&client)?.uid;
     if !user.is_root() && user != rustix::process::geteuid() {
         return Err(ErrorKind::PermissionDenied.into());
     }
     let request = serde_json::from_slice(&read(&mut client)?)?;
-    let response = Response { refusal: change(groups, request).err(), address: address.to_owned() };
+    let response =
+        Response { refusal: change(groups, shares, request).err(), address: address.to_owned() };
     client.set_write_timeout(Some(REQUEST_TIME))?;
     client.write_all(&serde_json::to_vec(&response)?)
 }
@@ -134,19 +154,25 @@ fn read(client: &mut UnixStream) -> io::Result<Vec<u8>> {
 }
 
 /// Does what the program asks for, by the rules for clients that are in no group.
-fn change(groups: &Arc<Groups>, request: Request) -> Result<(), Refusal> {
+fn change(groups: &Arc<Groups>, shares: Arc<Shares>, request: Request) -> Result<(), Refusal> {
     let (sender, receiver) = channel();
     let group = match &request {
-        Request::Look { group } | Request::Commit { group, .. } | Request::Delete { group, .. } => {
-            StrBytes::from_string(group.clone())
-        }
+        Request::Look { group }
+        | Request::Commit { group, .. }
+        | Request::ResetShare { group, .. }
+        | Request::Delete { group, .. } => StrBytes::from_string(group.clone()),
     };
     let offsets = match &request {
-        Request::Commit { offsets, .. } => new_offsets(&groups.context, offsets)?,
+        Request::Commit { offsets, .. } | Request::ResetShare { offsets, .. } => {
+            found(&groups.context, offsets)?
+        }
         _ => Vec::new(),
     };
     groups.run(&group.clone(), move |turn| {
-        let changed = turn.and_then(|turn| begin(turn, &group, request, offsets, &sender));
+        let changed = turn.and_then(|turn| match turn.is_share_group(&group) {
+            true => begin_share(turn, shares, &group, request, &offsets, &sender),
+            false => begin(turn, &group, request, &offsets, &sender),
+        });
         if let Err(code) = changed {
             // Nobody waits any more if the broker took too long.
             let _ = sender.send(Err(code));
@@ -163,18 +189,15 @@ fn change(groups: &Arc<Groups>, request: Request) -> Result<(), Refusal> {
     }
 }
 
-fn new_offsets(
-    context: &Context,
-    offsets: &[(String, u32, i64)],
-) -> Result<Vec<NewOffset>, Refusal> {
-    let now_ms = context.now_ms();
+/// A partition, and the offset at which a group goes on there.
+type Start = (Arc<Topic>, i32, i64);
+
+fn found(context: &Context, offsets: &[(String, u32, i64)]) -> Result<Vec<Start>, Refusal> {
     let offsets = offsets.iter().map(|(name, number, offset)| {
         let number = i32::try_from(*number).unwrap_or(i32::MAX);
         let topic = context.topics.by_name(name).filter(|topic| topic.has(number));
         let missing = || Refusal::Other(format!("there is no partition {name}-{number}"));
-        let topic = topic.ok_or_else(missing)?;
-        let place = Place::new(Offset(*offset), topic.id, now_ms);
-        Ok((topic.name.0.clone(), number, place.to_record()))
+        Ok((topic.ok_or_else(missing)?, number, *offset))
     });
     offsets.collect()
 }
@@ -183,7 +206,7 @@ fn begin(
     turn: &mut Turn<'_>,
     group: &StrBytes,
     request: Request,
-    offsets: Vec<NewOffset>,
+    offsets: &[Start],
     sender: &Sender<Result<(), Code>>,
 ) -> Result<(), Code> {
     let sender = sender.clone();
@@ -191,6 +214,9 @@ fn begin(
         // Nobody waits any more if it took too long.
         let _ = sender.send(result);
     };
+    if let Request::ResetShare { .. } = request {
+        return Err(Code::GroupIdNotFound);
+    }
     if let Request::Delete { topic, .. } = request {
         let Some(topic) = topic else {
             turn.delete(group, done);
@@ -219,6 +245,48 @@ fn begin(
         knows_epochs: true,
     };
     turn.check_commit(group, &by)?;
-    turn.commit(group, offsets, done);
+    let now_ms = turn.context.now_ms();
+    let offsets = offsets.iter().map(|(topic, number, offset)| {
+        (topic.name.0.clone(), *number, Place::new(Offset(*offset), topic.id, now_ms).to_record())
+    });
+    turn.commit(group, offsets.collect(), done);
+    Ok(())
+}
+
+fn begin_share(
+    turn: &mut Turn<'_>,
+    shares: Arc<Shares>,
+    group: &StrBytes,
+    request: Request,
+    offsets: &[Start],
+    sender: &Sender<Result<(), Code>>,
+) -> Result<(), Code> {
+    let (sender, states, id) = (sender.clone(), Arc::clone(&shares.states), group.clone());
+    let done = move |result: Result<(), Code>| {
+        // Nobody waits any more if it took too long.
+        let _ = sender.send(result);
+    };
+    match request {
+        Request::Look { .. } | Request::Commit { .. } => return Err(Code::GroupIdNotFound),
+        Request::ResetShare { .. } => turn.reset_share(&states, group, offsets, move |reset| {
+            let reset = reset.map_err(|refusal| refusal.code);
+            done(reset.and_then(|all| all.into_iter().try_for_each(|(_, told)| told.map(drop))));
+        }),
+        Request::Delete { topic: Some(topic), .. } => {
+            turn.delete_share_offsets(
+                &states,
+                group,
+                |_, name| name == topic,
+                move |deleted| {
+                    let deleted = deleted.map_err(|refusal| refusal.code);
+                    done(deleted.and_then(|all| all.into_values().collect()));
+                },
+            );
+        }
+        Request::Delete { topic: None, .. } => turn.delete_share(&states, group, move |deleted| {
+            shares.forget(|group, _| deleted.is_ok() && *group == id);
+            done(deleted);
+        }),
+    }
     Ok(())
 }

@@ -31,6 +31,8 @@ pub(crate) enum Request {
     Look { group: String },
     /// Topic, partition and the next offset.
     Commit { group: String, offsets: Vec<(String, u32, i64)> },
+    /// The same for a share group, which begins anew there.
+    ResetShare { group: String, offsets: Vec<(String, u32, i64)> },
     /// Without a topic the whole group.
     Delete { group: String, topic: Option<String> },
 }
@@ -87,10 +89,20 @@ impl RunningBroker {
         group: &str,
         offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
     ) -> io::Result<Option<Refusal>> {
-        let offsets = offsets.into_iter();
-        let offsets =
-            offsets.map(|(name, offset)| (name.topic().to_owned(), name.partition(), offset));
-        let request = Request::Commit { group: group.to_owned(), offsets: offsets.collect() };
+        let request = Request::Commit { group: group.to_owned(), offsets: listed(offsets) };
+        Ok(ask(&self.dir, &request)?.refusal)
+    }
+
+    /// Has a share group begin anew at these offsets.
+    ///
+    /// # Errors
+    /// As [`RunningBroker::commit`].
+    pub fn reset_share(
+        &self,
+        group: &str,
+        offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
+    ) -> io::Result<Option<Refusal>> {
+        let request = Request::ResetShare { group: group.to_owned(), offsets: listed(offsets) };
         Ok(ask(&self.dir, &request)?.refusal)
     }
 
@@ -102,6 +114,11 @@ impl RunningBroker {
         let (group, topic) = (group.to_owned(), topic.map(str::to_owned));
         Ok(ask(&self.dir, &Request::Delete { group, topic })?.refusal)
     }
+}
+
+fn listed(offsets: impl IntoIterator<Item = (TopicPartition, i64)>) -> Vec<(String, u32, i64)> {
+    let offsets = offsets.into_iter();
+    offsets.map(|(name, offset)| (name.topic().to_owned(), name.partition(), offset)).collect()
 }
 
 fn ask(dir: &Path, request: &Request) -> io::Result<Response> {

@@ -4,19 +4,19 @@
 
 use super::super::load::load;
 use super::super::records::{NEVER, offset_key};
-use super::super::table::Table;
+use super::super::table::{Group, Table};
 use super::{Lowered, Place, Places, bring_in_line, groups};
 use crate::Options;
 use crate::clock::Now;
 use crate::coordinator::{Change, built, partition_of};
-use crate::internal::{OFFSETS, partitions_of, settings};
+use crate::internal::{OFFSETS, SHARE_GROUPS, partitions_of, settings};
 use loglane::format::{BatchBuilder, Codec};
 use loglane::io::SystemClock;
 use loglane::{
     AppendOptions, Cursor, Engine, Error, Handover, Offset, Partition, Result, TopicPartition, Uuid,
 };
 use loglane_protocol::StrBytes;
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// Bytes of keys and values in one batch, about: far below the largest batch that a topic takes.
@@ -28,13 +28,20 @@ const GROWN_TIMES: u64 = 4;
 
 /// The groups of an open directory.
 pub struct GroupLog<'e> {
-    engine: &'e Engine,
-    now: Now,
-    /// Partitions that the topic of offsets gets if it is missing.
-    partitions: u32,
-    /// Partitions of the topic of offsets; 0 while it is not there.
-    count: Cell<u32>,
-    handover: Handover,
+    pub(super) engine: &'e Engine,
+    pub(super) now: Now,
+    /// The topics of offsets and of share partitions.
+    topics: RefCell<BTreeMap<&'static str, Counts>>,
+    pub(super) handover: Handover,
+}
+
+/// The partitions of an internal topic.
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    /// 0 while the topic is not there.
+    there: u32,
+    /// It gets this many if it is missing.
+    wanted: u32,
 }
 
 /// Who goes with a deletion.
@@ -71,12 +78,12 @@ impl<'e> GroupLog<'e> {
         let concerns_all = log.handover.cuts.values().any(|cut| !cut.is_handed_over);
         let has_new =
             |number: &u32| log.handover.cursors.keys().any(|group| log.number_of(group) == *number);
-        let numbers = (0..log.count.get()).filter(|number| concerns_all || has_new(number));
+        let numbers = (0..log.count_of(OFFSETS)).filter(|number| concerns_all || has_new(number));
         let tables = numbers.map(|number| log.load(number));
         let tables: Vec<Table> = tables.collect::<Result<_>>()?;
         let before = groups(tables.iter());
         let mut after = before.clone();
-        let lowered = bring_in_line(&mut after, &log.handover);
+        let mut lowered = bring_in_line(&mut after, &log.handover);
         for (group, places) in after {
             let known = before.get(&group);
             let is_new = |(name, place): &(TopicPartition, Place)| {
@@ -84,15 +91,20 @@ impl<'e> GroupLog<'e> {
             };
             log.store(&group, places.into_iter().filter(is_new))?;
         }
+        lowered.extend(log.lower_share_groups()?);
         engine.handed_over(&log.handover)?;
         Ok((log, lowered))
     }
 
     fn new(engine: &'e Engine, options: &Options) -> GroupLog<'e> {
-        let names = engine.partition_names().into_iter().filter(|name| name.topic() == OFFSETS);
-        let count = Cell::new(names.map(|name| name.partition() + 1).max().unwrap_or(0));
-        let (now, partitions) = (Now::of(&SystemClock::new()), partitions_of(OFFSETS, options));
-        GroupLog { engine, now, partitions, count, handover: Handover::default() }
+        let names = engine.partition_names();
+        let topics = [OFFSETS, SHARE_GROUPS].map(|topic| {
+            let own = names.iter().filter(|name| name.topic() == topic);
+            let there = own.map(|name| name.partition() + 1).max().unwrap_or(0);
+            (topic, Counts { there, wanted: partitions_of(topic, options) })
+        });
+        let (now, topics) = (Now::of(&SystemClock::new()), RefCell::new(topics.into()));
+        GroupLog { engine, now, topics, handover: Handover::default() }
     }
 
     /// The places of a group; `None` if there is no such group.
@@ -138,7 +150,7 @@ impl<'e> GroupLog<'e> {
     /// # Errors
     /// What the engine met.
     pub fn hand_to_kafka(&self) -> Result<()> {
-        for number in 0..self.count.get() {
+        for number in 0..self.count_of(OFFSETS) {
             for (group, places) in groups([&self.load(number)?].into_iter()) {
                 let stay = places.into_iter().filter(|(_, place)| place.expires_ms == Some(NEVER));
                 self.store(
@@ -156,16 +168,19 @@ impl<'e> GroupLog<'e> {
     /// What the engine met.
     pub fn delete(&self, group: &str, what: Deletion<'_>) -> Result<bool> {
         let cursors = self.engine.cursors(group)?;
-        let table = self.table_of(group)?;
+        let mut table = self.table_of(group)?;
         let id = StrBytes::from_string(group.to_owned());
-        let known = table.groups.get(&id);
-        if known.is_none() && cursors.is_empty() {
+        if !table.groups.contains_key(&id) && cursors.is_empty() {
             return Ok(false);
         }
         let goes = |topic: &str| match what {
             Deletion::Group => true,
             Deletion::Topic(name) => name == topic,
         };
+        if let Some(share) = table.groups.get_mut(&id).and_then(Group::share) {
+            self.delete_states(&id, share, goes)?;
+        }
+        let known = table.groups.get(&id);
         let offsets = known.map(|known| known.offsets.partitions()).unwrap_or_default();
         let offsets = offsets.into_iter().filter(|(topic, _)| goes(topic));
         let mut changes: Vec<Change> =
@@ -186,7 +201,7 @@ impl<'e> GroupLog<'e> {
     /// What the engine met.
     pub fn forget_topic(engine: &'e Engine, topic: &str) -> Result<()> {
         let log = GroupLog::new(engine, &Options::new(""));
-        for number in 0..log.count.get() {
+        for number in 0..log.count_of(OFFSETS) {
             for (id, known) in log.load(number)?.groups {
                 let offsets = known.offsets.partitions().into_iter();
                 let offsets = offsets.filter(|(name, _)| name.as_str() == topic);
@@ -212,18 +227,37 @@ impl<'e> GroupLog<'e> {
     }
 
     /// Appends records of a group. They are on disk when it returns.
-    fn append(&self, group: &str, changes: Vec<Change>) -> Result<()> {
+    pub(super) fn append(&self, group: &str, changes: Vec<Change>) -> Result<()> {
         if changes.is_empty() {
             return Ok(());
         }
-        if self.count.get() == 0 {
-            self.engine.create_topic_with(OFFSETS, self.partitions, &settings(OFFSETS)?)?;
-            self.count.set(self.partitions);
+        self.make_topic(OFFSETS)?;
+        let partition = self.partition(OFFSETS, self.number_of(group))?;
+        self.append_to(&partition, &changes)?;
+        compact_if_grown(&partition);
+        Ok(())
+    }
+
+    /// How many partitions an internal topic has.
+    pub(super) fn count_of(&self, topic: &str) -> u32 {
+        self.topics.borrow().get(topic).map_or(0, |counts| counts.there)
+    }
+
+    /// Makes an internal topic if it is missing, and returns how many partitions it has.
+    pub(super) fn make_topic(&self, topic: &'static str) -> Result<u32> {
+        let mut topics = self.topics.borrow_mut();
+        let counts = topics.entry(topic).or_default();
+        if counts.there == 0 {
+            self.engine.create_topic_with(topic, counts.wanted, &settings(topic)?)?;
+            counts.there = counts.wanted;
         }
-        let partition = self.partition(self.number_of(group))?;
+        Ok(counts.there)
+    }
+
+    pub(super) fn append_to(&self, partition: &Partition, changes: &[Change]) -> Result<()> {
         let size =
             |(key, value): &Change| key.len() + value.as_ref().map_or(0, |value| value.len());
-        let mut rest = changes.as_slice();
+        let mut rest = changes;
         while !rest.is_empty() {
             let mut bytes = 0;
             let fits = rest.iter().take_while(|change| {
@@ -241,25 +275,25 @@ impl<'e> GroupLog<'e> {
             partition.set_high_watermark(Offset(end));
             rest = later;
         }
-        compact_if_grown(&partition);
         Ok(())
     }
 
     /// The partition that has a group.
     fn number_of(&self, group: &str) -> u32 {
-        partition_of(group, i32::try_from(self.count.get()).unwrap_or(i32::MAX)).unsigned_abs()
+        partition_of(group, i32::try_from(self.count_of(OFFSETS)).unwrap_or(i32::MAX))
+            .unsigned_abs()
     }
 
     /// What the partition of a group holds.
-    fn table_of(&self, group: &str) -> Result<Table> {
-        match self.count.get() {
+    pub(super) fn table_of(&self, group: &str) -> Result<Table> {
+        match self.count_of(OFFSETS) {
             0 => Ok(Table::default()),
             _ => self.load(self.number_of(group)),
         }
     }
 
-    fn partition(&self, number: u32) -> Result<Partition> {
-        let partition = self.engine.partition(OFFSETS, number)?;
+    pub(super) fn partition(&self, topic: &str, number: u32) -> Result<Partition> {
+        let partition = self.engine.partition(topic, number)?;
         if partition.durable_offset() < partition.log_end_offset() {
             partition.flush()?;
         }
@@ -268,7 +302,7 @@ impl<'e> GroupLog<'e> {
     }
 
     fn load(&self, number: u32) -> Result<Table> {
-        let partition = self.partition(number)?;
+        let partition = self.partition(OFFSETS, number)?;
         load(&partition, self.now).map_err(|code| Error::Format {
             path: self.engine.dir().join(partition.name().to_string()),
             reason: format!("its groups cannot be read: {code:?}"),

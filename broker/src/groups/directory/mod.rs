@@ -6,6 +6,7 @@
 //! | `mod.rs` | how far a group has read, and what hosts of the engine have done to that |
 //! | `view.rs` | reads groups, also while another process writes |
 //! | `log.rs` | changes groups, with the directory open |
+//! | `share.rs` | does both for share groups |
 //! | `ask.rs` `answer.rs` | has a running broker change them |
 //!
 //! Hosts of the engine commit cursors of their own, and so did the program until version 0.1.0. They also truncate logs.
@@ -16,6 +17,7 @@
 mod answer;
 mod ask;
 mod log;
+mod share;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -23,6 +25,7 @@ mod view;
 pub(crate) use answer::Answering;
 pub use ask::{Refusal, RunningBroker};
 pub use log::{Deletion, GroupLog};
+pub use share::{SharePlace, SharePlaces};
 pub use view::GroupsView;
 
 use super::offsets::Found;

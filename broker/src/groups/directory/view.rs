@@ -31,6 +31,8 @@ pub struct GroupsView {
     there: BTreeSet<TopicPartition>,
     handover: Handover,
     stamp: Stamp,
+    /// What cannot be read of the states of share partitions.
+    share_damage: Vec<String>,
 }
 
 /// Tells one state of the engine's file of truncations from another.
@@ -58,7 +60,16 @@ impl GroupsView {
         let (view, there) = look(dir, group)?;
         let (dir, group) = (dir.to_owned(), group.map(str::to_owned));
         let (read, handover) = (BTreeMap::new(), Handover::default());
-        let mut view = GroupsView { dir, group, view, read, there, handover, stamp: None };
+        let mut view = GroupsView {
+            dir,
+            group,
+            view,
+            read,
+            there,
+            handover,
+            stamp: None,
+            share_damage: Vec::new(),
+        };
         view.read()?;
         Ok(view)
     }
@@ -86,8 +97,7 @@ impl GroupsView {
     /// All groups that were read, and those among them that a truncation concerns.
     #[must_use]
     pub fn groups(&self) -> (BTreeMap<String, Places>, Vec<Lowered>) {
-        let tables = || self.read.values().map(|read| &read.table);
-        let mut groups = groups(tables());
+        let mut groups = groups(self.tables());
         let lowered = bring_in_line(&mut groups, &self.handover);
         // A group that only had places in topics that are deleted is gone.
         groups.retain(|id, places| {
@@ -96,7 +106,7 @@ impl GroupsView {
             let has_record = |table: &Table| {
                 table.groups.get(&id).is_some_and(|group| group.is_stored || !group.is_classic())
             };
-            !places.is_empty() || tables().any(has_record)
+            !places.is_empty() || self.tables().any(has_record)
         });
         (groups, lowered)
     }
@@ -115,7 +125,30 @@ impl GroupsView {
 
     /// What cannot be read. Groups may have committed later places there.
     pub fn damage(&self) -> impl Iterator<Item = &str> {
-        self.read.values().filter_map(|read| read.damage.as_deref())
+        let of_offsets = self.read.values().filter_map(|read| read.damage.as_deref());
+        of_offsets.chain(self.share_damage.iter().map(String::as_str))
+    }
+
+    pub(super) fn note_damage(&mut self, error: &Error) {
+        self.share_damage.push(error.to_string());
+    }
+
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    pub(super) fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.read.values().map(|read| &read.table)
+    }
+
+    /// Whether the directory has this partition.
+    pub(super) fn has(&self, partition: &TopicPartition) -> bool {
+        self.there.contains(partition)
+    }
+
+    /// The offset to which a partition was truncated, if the groups were not lowered yet.
+    pub(super) fn new_end(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.handover.cuts.get(partition).filter(|cut| !cut.is_handed_over).map(|cut| cut.end)
     }
 
     /// Partitions of a new topic come one after the other, and their number says which one has a group.

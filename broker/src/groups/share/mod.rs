@@ -19,7 +19,7 @@ pub(super) use records::About;
 use super::{Code, Refusal, own};
 use crate::configs::QueueRules;
 use crate::topics::{Topic, Topics};
-use loglane::Uuid;
+use loglane::{TopicPartition, Uuid};
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::share_group_describe_response as described;
 use loglane_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -232,7 +232,7 @@ impl ShareGroup {
                     .any(|parts| parts.get(&topic.id).is_some_and(|all| all.contains(number)))
             };
             for number in (0..topic.count()).filter(is_new).collect::<Vec<_>>() {
-                self.begin(topic, number);
+                self.begin(topic.id, &topic.name, number);
             }
             (topic.id, topic.count(), self.initialized.get(&topic.id)).hash(&mut hasher);
         }
@@ -286,10 +286,10 @@ impl ShareGroup {
     }
 
     /// Notes that a partition is to get a state.
-    pub(super) fn begin(&mut self, topic: &Topic, number: i32) {
-        self.names.insert(topic.id, topic.name.0.clone());
-        self.deleting.remove(&topic.id);
-        self.initializing.entry(topic.id).or_default().insert(number);
+    pub(super) fn begin(&mut self, topic: Uuid, name: &StrBytes, number: i32) {
+        self.names.insert(topic, name.clone());
+        self.deleting.remove(&topic);
+        self.initializing.entry(topic).or_default().insert(number);
         self.asked_ms = None;
         self.changed.insert(About::Partitions);
     }
@@ -332,9 +332,20 @@ impl ShareGroup {
         &self.initialized
     }
 
+    /// The partitions that have a state, each with the id of its topic.
+    pub(super) fn named_partitions(&self) -> impl Iterator<Item = (TopicPartition, Uuid)> {
+        self.initialized.iter().flat_map(move |(id, numbers)| {
+            numbers.iter().filter_map(move |number| {
+                let name = TopicPartition::new(self.names.get(id)?, number.unsigned_abs());
+                Some((name.ok()?, *id))
+            })
+        })
+    }
+
     /// Notes that the states of some topics are being deleted, and returns those that have any.
-    pub(super) fn begin_deleting(&mut self, is_meant: impl Fn(&Uuid) -> bool) -> Vec<Uuid> {
-        let meant: Vec<Uuid> = self.names.keys().copied().filter(is_meant).collect();
+    pub(super) fn begin_deleting(&mut self, is_meant: impl Fn(&Uuid, &str) -> bool) -> Vec<Uuid> {
+        let meant = self.names.iter().filter(|(id, name)| is_meant(id, name));
+        let meant: Vec<Uuid> = meant.map(|(id, _)| *id).collect();
         for id in &meant {
             self.initializing.remove(id);
             self.initialized.remove(id);

@@ -209,7 +209,9 @@ impl Turn<'_> {
         self.make_share(&later.id);
         let begin = |group: &mut ShareGroup, around: &Around<'_>| {
             must_be_empty(group)?;
-            starts.iter().for_each(|(topic, number, _)| group.begin(topic, *number));
+            starts
+                .iter()
+                .for_each(|(topic, number, _)| group.begin(topic.id, &topic.name, *number));
             // No heartbeat asks for them meanwhile.
             group.take_due(around.now_ms);
             group.next_epoch();
@@ -230,7 +232,7 @@ impl Turn<'_> {
         &mut self,
         states: &Arc<States>,
         id: &StrBytes,
-        is_meant: impl Fn(&Uuid) -> bool,
+        is_meant: impl Fn(&Uuid, &str) -> bool,
         done: impl FnOnce(Result<BTreeMap<Uuid, Result<(), Code>>, Refusal>) + Send + 'static,
     ) {
         let (later, topics) = (self.later(id, states), Arc::clone(&self.context.topics));
@@ -278,7 +280,7 @@ impl Turn<'_> {
         self.delete_share_offsets(
             states,
             id,
-            |_| true,
+            |_, _| true,
             move |deleted| {
                 let deleted: Result<(), Code> = deleted
                     .map_err(|refusal| refusal.code)

@@ -1,0 +1,56 @@
+//! The states of share partitions in a directory, for the program: it reads them beside a broker, and changes them while none runs.
+
+#![forbid(unsafe_code)]
+
+use super::progress::{Key, Order, Progress};
+use super::stored::Stored;
+use crate::coordinator::{Change, partition_of};
+use loglane::{Error, StoredRecord};
+
+/// What some partitions of `__share_group_state` say.
+#[derive(Default)]
+pub(crate) struct StoredStates(Stored);
+
+impl StoredStates {
+    /// The partition that has a state, if the topic has this many.
+    pub(crate) fn number_of(key: &Key, count: u32) -> u32 {
+        partition_of(&key.text(), i32::try_from(count).unwrap_or(i32::MAX)).unsigned_abs()
+    }
+
+    /// Takes in the records of a partition. After an error it goes on with the next ones, and returns the first error.
+    pub(crate) fn read(
+        &mut self,
+        records: impl Iterator<Item = Result<StoredRecord, Error>>,
+    ) -> Result<(), Error> {
+        let mut result = Ok(());
+        for record in records {
+            match record {
+                Ok(StoredRecord { key, value, .. }) => {
+                    // The coordinator leaves out a record of an unknown kind too.
+                    let _ = self.0.replay(key.as_deref().unwrap_or_default(), value.as_deref());
+                }
+                // A running broker has pruned the log, and later snapshots say the same.
+                Err(Error::OffsetOutOfRange { .. }) => {}
+                Err(error) => result = result.and(Err(error)),
+            }
+        }
+        result
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&Key, &Progress)> {
+        self.0.all()
+    }
+
+    /// Returns the records that give a partition this progress in place of its own. Its state epoch does not go back.
+    pub(crate) fn replace(&mut self, key: &Key, mut with: Progress, now_ms: i64) -> Vec<Change> {
+        let known = self.0.get(key).map_or(0, |known| known.state_epoch);
+        with.state_epoch = with.state_epoch.max(known);
+        let orders = [Order::Initialize, Order::Write].into_iter();
+        orders.filter_map(|order| self.0.change(key, order, &with, now_ms).ok()).collect()
+    }
+
+    /// Returns the record that deletes the state of a partition.
+    pub(crate) fn delete(&mut self, key: &Key) -> Vec<Change> {
+        self.0.change(key, Order::Delete, &Progress::default(), 0).into_iter().collect()
+    }
+}
