@@ -25,6 +25,9 @@ fn serve(dir: &Path) -> Killed {
         "share.coordinator.state.topic.num.partitions=3",
         "group.share.session.timeout.ms=900000",
         "group.share.record.lock.duration.ms=900000",
+        // Kafka 4.3 lacks these two, and `--set` takes them all the same.
+        "errors.deadletterqueue.auto.create.topics.enable=true",
+        "errors.deadletterqueue.topic.name.prefix=dead.",
     ];
     let settings = settings.into_iter().flat_map(|setting| ["--set", setting]);
     let args: Vec<_> = ["serve", "--listen", "127.0.0.1:0"].into_iter().chain(settings).collect();
