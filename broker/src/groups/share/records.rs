@@ -72,7 +72,7 @@ impl Recorded for ShareGroup {
     }
 
     fn go_on_from(&mut self, before: ShareGroup) {
-        self.asked_ms = before.asked_ms;
+        (self.asked_ms, self.first_counts) = (before.asked_ms, before.first_counts);
         for (id, before) in before.members {
             self.members.entry(id).and_modify(|member| member.expires_ms = before.expires_ms);
         }
