@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 /// Controllers take no more partitions in one request.
 const PARTITIONS_MAX: usize = 2_250;
-/// The time between two requests, in which the metadata shows what the first one has changed.
+/// The time before the same request is sent again, in which the metadata shows what it has changed.
 const RETRY_BACKOFF: Duration = Duration::from_millis(400);
 
 /// Sends a request to the controller, and drops the second argument when it is answered or has failed.
@@ -26,6 +26,8 @@ pub(crate) type Assign = Box<dyn Fn(AssignReplicasToDirsRequest, Arc<()>) + Send
 pub(super) struct Placing {
     me: (BrokerId, i64),
     assign: Assign,
+    /// What was sent last, and when it may be repeated.
+    sent: Vec<(Uuid, (Uuid, i32))>,
     due: Instant,
     /// A request that waits for its answer has a clone.
     asked: Arc<()>,
@@ -33,17 +35,19 @@ pub(super) struct Placing {
 
 impl Placing {
     pub(super) fn new(me: (BrokerId, i64), assign: Assign) -> Placing {
-        Placing { me, assign, due: Instant::now(), asked: Arc::default() }
+        Placing { me, assign, sent: Vec::new(), due: Instant::now(), asked: Arc::default() }
     }
 
-    /// Sends directories for partitions, unless the last request is too recent. The caller repeats them until the metadata has them.
+    /// Sends directories for partitions, unless a request is under way. The caller repeats them until the metadata has them.
     pub(super) fn send(&mut self, wanted: &[(Uuid, (Uuid, i32))]) {
-        if wanted.is_empty() || Instant::now() < self.due || Arc::strong_count(&self.asked) > 1 {
+        let wanted = wanted.get(..PARTITIONS_MAX).unwrap_or(wanted);
+        let is_too_soon = wanted == self.sent && Instant::now() < self.due;
+        if wanted.is_empty() || is_too_soon || Arc::strong_count(&self.asked) > 1 {
             return;
         }
-        self.due = Instant::now() + RETRY_BACKOFF;
+        (self.sent, self.due) = (wanted.to_vec(), Instant::now() + RETRY_BACKOFF);
         let mut dirs: BTreeMap<Uuid, BTreeMap<Uuid, Vec<PartitionData>>> = BTreeMap::new();
-        for (dir, (topic, number)) in wanted.iter().take(PARTITIONS_MAX) {
+        for (dir, (topic, number)) in wanted {
             let partition = PartitionData::default().with_partition_index(*number);
             dirs.entry(*dir).or_default().entry(*topic).or_default().push(partition);
         }
