@@ -153,6 +153,7 @@ impl Told {
         drop(health);
 
         round.has_unknown_loss |= is_incomplete && !now.is_offline;
+        let is_last_copy = now.peers.is_empty() || now.leader == Leader::Me && !wants_offline;
         let state = match recovery {
             Some(Recovery::Wait(ids)) => Some(State::Waiting(ids.iter().map(|id| id.0).collect())),
             Some(Recovery::HandOver(id)) => {
@@ -170,9 +171,7 @@ impl Told {
                 round.recovered.push(replica.topic_id);
                 self.state.take().and(None)
             }
-            None if damage.is_some() && now.leader == Leader::Me && !wants_offline => {
-                Some(State::LastCopy)
-            }
+            None if damage.is_some() && is_last_copy => Some(State::LastCopy),
             None if damage.is_some() => Some(State::Damaged),
             None => is_incomplete.then_some(State::Incomplete),
         };
