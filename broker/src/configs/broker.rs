@@ -123,7 +123,7 @@ const ROWS: &[Row] = &[
         |o| o.scrub_bytes_per_s().to_string(), |o, v| o.set_engine("scrub_bytes_per_s", v, 0..=u64::MAX)),
     row("max.connection.creation.rate", SOME, "The largest number of clients that may connect in a second, on average over ten seconds. Others wait. `listener.name.LISTENER.max.connection.creation.rate` is the limit of one listener.",
         |o| count(o.connections_rate_max), |o, v| put_count(&mut o.connections_rate_max, v)),
-    row("max.connections", SOME, "The largest number of clients that are connected at the same time. Others wait until one leaves. The broker keeps some descriptors for partitions, so `ulimit -n` is a limit too. `listener.name.LISTENER.max.connections` is the limit of one listener.",
+    row("max.connections", SOME, "The largest number of clients that are connected at the same time. Others wait until one leaves. The broker keeps some descriptors for partitions, so `ulimit -n` is a limit too. `listener.name.LISTENER.max.connections` is the limit of one listener. With several listeners it does not hold for the inter-broker one.",
         |o| count(o.connections_max), |o, v| put_count(&mut o.connections_max, v)),
     row("max.connections.per.ip", SOME, "The largest number of connections from one address. The broker closes further ones.",
         |o| count(o.connections_of_address_max), |o, v| put_count(&mut o.connections_of_address_max, v)),
