@@ -224,6 +224,7 @@ impl State {
 
 fn versions() -> ApiVersionsResponse {
     let apis = [
+        (ApiKey::ApiVersions, 4),
         (ApiKey::Fetch, 18),
         (ApiKey::BrokerRegistration, 4),
         (ApiKey::BrokerHeartbeat, 2),
