@@ -126,19 +126,22 @@ impl Replicas {
         let placing = Placing::new(self.me(), assign);
         let (mut roles, mut seen) = (Roles::new(self, fetchers, placing, last_run), -1);
         while !end.is_set() {
-            let image = self.neighbours.image.wait_beyond(seen, LOOK_EVERY);
+            let pause = if roles.has_recovered() { Duration::ZERO } else { LOOK_EVERY };
+            let image = self.neighbours.image.wait_beyond(seen, pause);
             if image.end_offset > seen || roles.is_due() {
                 seen = image.end_offset;
                 roles.apply(&image)?;
                 self.version.fetch_add(1, Ordering::Release);
                 applied(&image);
-                self.has_applied.store(true, Ordering::Release);
             }
             let now = Instant::now();
             for replica in self.all() {
                 replica.look(now);
             }
             roles.watch(&image)?;
+            if !roles.has_recovered() {
+                self.has_applied.store(true, Ordering::Release);
+            }
         }
         Ok(())
     }

@@ -63,7 +63,12 @@ impl<'a> Roles<'a> {
 
     /// Whether something is to be done without new metadata.
     pub(super) fn is_due(&self) -> bool {
-        !self.failed.is_empty() || !self.due.is_empty()
+        !self.failed.is_empty() || self.has_recovered()
+    }
+
+    /// Whether a replica may lead now, and does not yet.
+    pub(super) fn has_recovered(&self) -> bool {
+        !self.due.is_empty()
     }
 
     pub(super) fn apply(&mut self, image: &Arc<Image>) -> Result<(), Fault> {
