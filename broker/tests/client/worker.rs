@@ -84,7 +84,7 @@ impl Worker {
     /// Sends the verdicts without taking records, and returns the code for the first partition.
     pub(crate) fn acknowledge(&mut self) -> i16 {
         self.fetch.is_renew_ack = true;
-        let code = self.call()[0].acknowledge_error_code;
+        let code = self.call().first().unwrap().acknowledge_error_code;
         self.fetch.is_renew_ack = false;
         code
     }
