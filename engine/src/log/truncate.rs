@@ -318,6 +318,10 @@ impl Log {
         file: &FileRef,
         cut: &CutPoint,
     ) -> Result<Option<(SegmentIndex, IndexWriter)>> {
+        if cut.position == 0 && segment.loaded_index().is_none() {
+            // Loading it would read what has just been cut away.
+            return Ok(None);
+        }
         let old = self.shared.index(segment)?;
         let base = segment.base_offset();
         let relative = u32::try_from(cut.offset - base).unwrap_or(u32::MAX);
