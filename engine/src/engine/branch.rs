@@ -12,11 +12,12 @@
 
 use super::{Core, Engine};
 use crate::checkpoint::{self, PartitionOffsets};
-use crate::config::Config;
+use crate::config::{Config, EngineOptions, HighWatermark};
 use crate::error::{Error, Result};
 use crate::folders;
 use crate::io::{Disk, EntryKind, OpenMode};
 use crate::log::{Epochs, LogShared};
+use crate::membership::Membership;
 use crate::segment::{Segment, names};
 use crate::session::{self, Session};
 use std::io;
@@ -177,9 +178,14 @@ impl<'a> Target<'a> {
         session::write(disk, to, &session)?;
         if sync == BranchSync::Durable {
             // Opened and closed: indexes are completed, and everything is synced that was not.
-            let config =
+            let mut config =
                 Config { dir: to.to_owned(), retention_check_interval_ms: 0, ..config.clone() };
-            Engine::open(config)?.close()?;
+            // The backup of a broker's directory has its mark, and commits no more than its cluster had.
+            let is_member = Membership::read(disk, to)?.is_some_and(|mark| !mark.has_left);
+            if is_member {
+                config.partition.high_watermark = HighWatermark::SetByHost;
+            }
+            Engine::open_with(EngineOptions::from(config).cluster_member(is_member))?.close()?;
         }
         Ok(branched)
     }

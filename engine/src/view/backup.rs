@@ -15,6 +15,7 @@ use crate::error::{Error, Result};
 use crate::hosts;
 use crate::io::{ALIVE_PREFIX, EntryKind};
 use crate::journal;
+use crate::membership::FIRST_SEGMENTS;
 use crate::session::SESSION_FILE;
 use crate::space::RESERVE_FILE;
 use crate::topic::TopicPartition;
@@ -25,13 +26,14 @@ use std::path::Path;
 const LOOKS: usize = 16;
 
 /// Files of the data directory that say how it is used just now, or that the copy gets anew.
-const PASSING: [&str; 12] = [
+const PASSING: [&str; 13] = [
     LOCK_FILE,
     checkpoint::CLEAN_SHUTDOWN,
     checkpoint::RECOVERY_POINTS,
     checkpoint::HIGH_WATERMARKS,
     checkpoint::LOG_STARTS,
     checkpoint::BROKER_EPOCH,
+    FIRST_SEGMENTS,
     hosts::SYNCED,
     SESSION_FILE,
     RESERVE_FILE,
