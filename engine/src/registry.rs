@@ -17,14 +17,11 @@ use std::ops::Bound;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use uuid::Uuid;
 
 /// A partition's place in its directory.
 pub(crate) struct Entry {
     pub(crate) name: TopicPartition,
     pub(crate) dir: PathBuf,
-    /// The id of its topic, once somebody has asked for it without opening the partition.
-    pub(crate) topic_id: OnceLock<Uuid>,
     /// What the checkpoint files said when the directory was opened.
     found: Mutex<Checkpoints>,
     open: OnceLock<Opened>,
@@ -47,15 +44,7 @@ impl Entry {
     pub(crate) fn new(name: TopicPartition, dir: PathBuf, checkpoints: Checkpoints) -> Entry {
         let found = Mutex::new(checkpoints);
         let (open, ready) = (OnceLock::new(), AtomicBool::new(false));
-        Entry {
-            name,
-            dir,
-            topic_id: OnceLock::new(),
-            found,
-            open,
-            ready,
-            opening: Mutex::default(),
-        }
+        Entry { name, dir, found, open, ready, opening: Mutex::default() }
     }
 
     /// Bytes of memory of its place, with the name that it is found by.

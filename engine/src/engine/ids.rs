@@ -19,21 +19,18 @@ impl Engine {
     /// # Errors
     /// [`Error::NotFound`], [`Error::Io`].
     pub fn topic_id(&self, topic: &str) -> Result<Option<Uuid>> {
-        let entry = self.core.registry.any_of_topic(topic);
+        let entries = self.core.registry.of_topic(topic);
         let missing = || Error::NotFound { what: format!("topic {topic}") };
-        self.core.topic_id(entry.as_deref().ok_or_else(missing)?)
+        self.core.topic_id(entries.first().ok_or_else(missing)?)
     }
 }
 
 impl Core {
     /// The id of a partition's topic; `None` if it has none yet.
     pub(super) fn topic_id(&self, entry: &Entry) -> Result<Option<Uuid>> {
-        match (entry.touched(), entry.topic_id.get()) {
-            (Some(partition), _) => Ok(partition.topic_id()),
-            (None, Some(id)) => Ok(Some(*id)),
-            (None, None) => {
-                Ok(self.topic_id_on_disk(entry)?.map(|id| *entry.topic_id.get_or_init(|| id)))
-            }
+        match entry.touched() {
+            Some(partition) => Ok(partition.topic_id()),
+            None => self.topic_id_on_disk(entry),
         }
     }
 
