@@ -12,6 +12,7 @@
 
 use super::Log;
 use crate::error::Result;
+use std::sync::Arc;
 
 /// Leader epochs with the offset each began at.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -108,10 +109,12 @@ impl Log {
 
     /// Forgets epochs that were noted without a record, and begin at `end` or above.
     pub(super) fn forget_epochs_from(&mut self, end: i64) -> Result<()> {
-        match self.epochs.truncate_suffix(end) {
-            true => self.store_epochs(),
-            false => Ok(()),
+        if !self.epochs.truncate_suffix(end) {
+            return Ok(());
         }
+        // Readers see what the writer goes on with, also if the file cannot be written now.
+        self.shared.epochs.store(Arc::new(self.epochs.clone()));
+        self.store_epochs()
     }
 }
 

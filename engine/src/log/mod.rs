@@ -123,6 +123,9 @@ pub(crate) struct Log {
     /// Their file may say something else: a write of it failed, or it lacks the first, which an open after a
     /// crash finds in the first batch.
     epochs_in_doubt: bool,
+    /// The last write of their file failed, so it may name an epoch that the next batch does not have. No batch is written before
+    /// the file is.
+    epochs_write_failed: bool,
     /// The file of epochs has some that end below the log start, or begin there.
     epochs_behind: bool,
     /// What a close that is under way has done.
@@ -193,6 +196,7 @@ impl Log {
             active,
             epochs,
             epochs_in_doubt: false,
+            epochs_write_failed: false,
             epochs_behind: false,
             closing: close::Closing::default(),
             producers,
@@ -447,9 +451,10 @@ impl Log {
 
     fn store_epochs(&mut self) -> Result<()> {
         let (disk, dir) = (self.disk.as_ref(), &self.shared.dir);
-        self.epochs_in_doubt = true;
+        (self.epochs_in_doubt, self.epochs_write_failed) = (true, true);
+        self.lookahead = None;
         crate::checkpoint::write_epochs(disk, dir, self.epochs.entries())?;
-        self.epochs_in_doubt = false;
+        (self.epochs_in_doubt, self.epochs_write_failed) = (false, false);
         self.epochs_behind = false;
         self.shared.epochs.store(Arc::new(self.epochs.clone()));
         Ok(())

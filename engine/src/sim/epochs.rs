@@ -1,11 +1,11 @@
-//! The first leader epoch of a log is written down at a close: what a fault there leaves.
+//! What a fault leaves of leader epochs: at a close, which stores the first one, and when they change.
 
 #![forbid(unsafe_code)]
 
 use crate::engine::{Engine, Threads};
 use crate::format::{BatchBuilder, Codec};
 use crate::io::sim::{CrashKind, SimWorld};
-use crate::{AppendOptions, Config, LeaderEpoch, Offset};
+use crate::{AppendOptions, Config, Durability, LeaderEpoch, Offset};
 
 pub(super) const DIR: &str = "/data";
 
@@ -44,4 +44,42 @@ fn an_epoch_is_known_whichever_call_of_a_close_fails() {
         }
     }
     assert!(failed > 3, "{failed} closes failed");
+}
+
+#[test]
+fn a_record_keeps_its_epoch_whichever_call_fails_of_a_new_epoch_and_of_its_truncation() {
+    let (mut failed, mut is_over) = (0, false);
+    for at in 0.. {
+        let world = SimWorld::new(at);
+        world.make_dir_all(DIR);
+        let running = engine(&world);
+        let partition = running.create_topic("t", 1).unwrap().remove(0);
+        let append = |epoch: LeaderEpoch, offset: i64| {
+            let mut batch = BatchBuilder::new(Codec::None);
+            batch.append(1, None, Some(b"value"), &[]).unwrap();
+            let mut batch = batch.build().unwrap().to_vec();
+            batch[..8].copy_from_slice(&offset.to_be_bytes());
+            batch[12..16].copy_from_slice(&epoch.0.to_be_bytes());
+            partition.append_as_follower(batch, Durability::Durable).unwrap();
+        };
+        append(LeaderEpoch(3), 0);
+        let ios = world.ios();
+        world.fail_at(ios + at, libc::ENOSPC);
+        let changed =
+            partition.begin_epoch(LeaderEpoch(5)).and_then(|_| partition.truncate(Offset(1)));
+        failed += u32::from(changed.is_err());
+        is_over |= world.ios() <= ios + at;
+        world.clear_faults();
+        let known = partition.leader_epochs();
+        assert_eq!(known, [(LeaderEpoch(3), Offset(0))], "call {at} failed");
+        append(LeaderEpoch(3), 1);
+        world.crash(CrashKind::Process);
+        drop((partition, running));
+        let partition = engine(&world).partition("t", 0).unwrap();
+        assert_eq!(partition.leader_epochs(), known, "after a crash; call {at} failed");
+        if is_over {
+            break;
+        }
+    }
+    assert!(failed > 6, "{failed} changes failed");
 }

@@ -16,7 +16,7 @@
 //! | `park.rs` | partitions that nobody uses, in such a life |
 //! | `state.rs` | values and cursors over a crash at a chosen moment |
 //! | `compaction.rs` | compaction without crashes, record by record |
-//! | `epochs.rs` | a fault at every I/O of a close, and the leader epoch after it |
+//! | `epochs.rs` | a fault at every I/O of a close or a change of leader epochs |
 //! | `topics.rs` | a crash at every I/O while a topic is made, grown or deleted |
 //! | `truncation.rs` | a crash at every I/O of a truncation |
 //! | `views.rs` | a second process that reads, beside a writer and after its crash |
