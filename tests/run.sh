@@ -4,9 +4,6 @@
 #   tests/run.sh engine/loglane tests/kafka   these, by PACKAGE/TARGET of target/tests.txt; wildcards do too
 #   tests/run.sh --rest                       all that no line of tests/stages.list names
 #   tests/run.sh ffi/c_programs -- FILTER…    arguments for the programs
-#
-# A program that fails is run once more: other stages may have taken the disk or the cores away for minutes. If it passes then, the
-# summary of `make test` names it as UNSTEADY, and its first output tells what to mend.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 root=$PWD
@@ -38,9 +35,7 @@ while read -r name program; do
     done
     [ "$found" != "$rest" ] || continue
     ran=$((ran + 1))
-    if ! run "$name" "$program" "$@"; then
-        if run "$name" "$program" "$@"; then echo "UNSTEADY: $name failed, and passed when it ran again"; else failed+=("$name"); fi
-    fi
+    run "$name" "$program" "$@" || failed+=("$name")
 done <target/tests.txt
 [ "$ran" -gt 0 ] || { echo "tests/run.sh: no test program is called ${patterns[*]}" >&2; exit 1; }
 [ ${#failed[@]} = 0 ] || { echo "failed: ${failed[*]}" >&2; exit 1; }

@@ -11,8 +11,7 @@
 # NEEDS names the stages that have to succeed first, with commas between, or is `-`.
 #
 # The output of a stage is printed whole when the stage ends, and kept in target/stages/NAME.log. A line with the word
-# SKIPPED in it tells what a stage left out. The summary repeats these lines; where CI is set they are failures. It also repeats lines
-# with UNSTEADY, which name tests that failed once and then passed.
+# SKIPPED in it tells what a stage left out. The summary repeats these lines; where CI is set they are failures.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 2
 [ $# -gt 0 ] || { sed -n '2,/^set/{/^set/d;s/^# \{0,1\}//;p}' "${BASH_SOURCE[0]}" >&2; exit 2; }
@@ -121,7 +120,7 @@ for name in "${names[@]}"; do
     [ "${state[$name]}" = passed ] || failed=$((failed + 1))
 done
 printf '%-14s %8d %8.0f\n' total $((SECONDS - began)) "$cpu"
-grep -hoE '(SKIPPED|UNSTEADY).*' "$logs"/*.log | sort -u
+grep -hoE 'SKIPPED.*' "$logs"/*.log | sort -u
 if [ "$failed" != 0 ]; then
     echo "$failed of these stages failed or did not run; their output is in $logs"
     exit 1
