@@ -20,7 +20,7 @@ pub(crate) fn watch(broker: &Arc<Broker>) {
         // The files may be on a disk that is slow.
         Arc::clone(&broker).jobs.run(move || {
             let all = broker.endpoints.iter().filter_map(|endpoint| endpoint.security.tls.as_ref());
-            all.for_each(TlsFiles::look);
+            all.for_each(TlsFiles::reload);
             watch(&broker);
         });
     });

@@ -13,7 +13,7 @@ use crate::groups::directory::{self, Answering};
 use crate::jobs::Jobs;
 use crate::metadata::{Policies, Takeover};
 use crate::monitor::Monitor;
-use crate::net::{Backlog, EventLoop, Loops, Memory, Places, Shared};
+use crate::net::{ConnectionQuotas, EventLoop, Loops, Memory, ResponseMemory, Shared};
 use crate::pool::Pool;
 use crate::security::Security;
 use crate::shares::Shares;
@@ -82,8 +82,10 @@ impl Server {
                 None
             }
         };
-        let loops =
-            Arc::new(Loops::new(options.threads, &Backlog::new(options.requests_bytes_max))?);
+        let loops = Arc::new(Loops::new(
+            options.threads,
+            &ResponseMemory::new(options.requests_bytes_max),
+        )?);
         let threads = {
             let loops = Arc::clone(&loops);
             Threads::new(move |why| loops.fail(why))
@@ -113,7 +115,7 @@ impl Server {
         let (jobs, timers) = (job("loglane-jobs")?, Arc::new(job("loglane-timers")?));
         let admin = job("loglane-admin")?;
         let memory = Memory::new(options.requests_bytes_max);
-        let places = Places::new(&options, descriptors.clients, &loops)?;
+        let quotas = ConnectionQuotas::new(&options, descriptors.clients, &loops)?;
         let context = Arc::new(Context {
             options,
             engine,
@@ -148,7 +150,7 @@ impl Server {
             timers: Arc::clone(&server.broker.timers),
             loops: Arc::clone(&server.loops),
             memory,
-            places,
+            quotas,
             request_bytes_max: server.broker.options.request_bytes_max,
             idle_max: server.broker.options.connections_idle_max,
         });
@@ -174,7 +176,7 @@ impl Server {
             let broker = Arc::clone(&server.broker);
             member.serve(&server.broker.topics, move |deleted| broker.follow_cluster(deleted))?;
         }
-        shared.places.open();
+        shared.quotas.open();
         Ok(server)
     }
 

@@ -5,8 +5,8 @@
 use super::Api;
 use crate::broker::Broker;
 use crate::error::Refused;
-use crate::net::Answer;
-use crate::security::rules::{ALLOW, CLUSTER, DENY, LITERAL, PREFIXED, Rule};
+use crate::net::Responder;
+use crate::security::acls::{ALLOW, CLUSTER, DENY, LITERAL, PREFIXED, Rule};
 use crate::security::{Access, CLUSTER_NAME, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -143,7 +143,7 @@ fn about(rule: &Rule) -> (i8, &str, i8) {
     (rule.resource_type, &rule.resource_name, rule.pattern_type)
 }
 
-fn create(broker: &Arc<Broker>, access: Access, request: CreateAclsRequest, answer: Answer) {
+fn create(broker: &Arc<Broker>, access: Access, request: CreateAclsRequest, answer: Responder) {
     let broker = Arc::clone(broker);
     Arc::clone(&broker).jobs.run(move || {
         let wanted: Vec<Result<Rule, Refused>> = request.creations.iter().map(wanted).collect();
@@ -196,7 +196,7 @@ fn wanted(asked: &AclCreation) -> Result<Rule, Refused> {
     })
 }
 
-fn delete(broker: &Arc<Broker>, access: Access, request: DeleteAclsRequest, answer: Answer) {
+fn delete(broker: &Arc<Broker>, access: Access, request: DeleteAclsRequest, answer: Responder) {
     let broker = Arc::clone(broker);
     Arc::clone(&broker).jobs.run(move || {
         let filters: Vec<Filter> = request.filters.into_iter().map(filter_of).collect();

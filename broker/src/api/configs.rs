@@ -8,7 +8,7 @@ use crate::broker::Broker;
 use crate::configs::{self, Change, Defaults, Dynamic, Remembered, Setting, Source, Values};
 use crate::endpoint;
 use crate::error::{Refused, described};
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -75,7 +75,7 @@ pub(super) fn describe(
     broker: &Arc<Broker>,
     access: Access,
     request: DescribeConfigsRequest,
-    answer: Answer,
+    answer: Responder,
     settings_of: impl Fn(&Broker, &DescribeConfigsResource) -> Result<Vec<Setting>, Refused>
     + Send
     + 'static,
@@ -210,7 +210,7 @@ fn shown_as(setting: Setting, request: &DescribeConfigsRequest) -> DescribeConfi
 fn alter<R: Altering>(
     broker: &Arc<Broker>,
     request: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let (access, asked) = (request.access(broker), request.read::<R>()?);
     let broker = Arc::clone(broker);

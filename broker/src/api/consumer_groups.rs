@@ -8,7 +8,7 @@ use crate::broker::Broker;
 use crate::configs::Assignor;
 use crate::gather::Gather;
 use crate::groups::{Matches, Refusal, Sender, matching};
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -27,7 +27,7 @@ pub(super) const APIS: &[Api] = &[
 /// From this version on members choose their ids themselves.
 const HAS_ID: i16 = 1;
 
-fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let body: ConsumerGroupHeartbeatRequest = request.read()?;
     if !Protocol::Consumer.is_on(broker) {
         respond(answer, Err(Code::UnsupportedVersion.into()));
@@ -67,7 +67,7 @@ fn beat(
     request: ConsumerGroupHeartbeatRequest,
     from: Sender,
     matches: Option<Matches>,
-    answer: Answer,
+    answer: Responder,
 ) {
     broker.groups.run(&request.group_id.clone(), move |turn| match turn {
         Ok(turn) => {
@@ -77,7 +77,7 @@ fn beat(
     });
 }
 
-fn respond(answer: Answer, result: Result<ConsumerGroupHeartbeatResponse, Refusal>) {
+fn respond(answer: Responder, result: Result<ConsumerGroupHeartbeatResponse, Refusal>) {
     answer.send(&result.unwrap_or_else(|refusal| {
         ConsumerGroupHeartbeatResponse::default()
             .with_error_code(refusal.code.code())
@@ -151,7 +151,7 @@ fn knows_topics(
     Ok(group)
 }
 
-fn describe(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: ConsumerGroupDescribeRequest = request.read_asking()?;
     let described = Gather::new(request.group_ids.len(), |groups: Vec<DescribedGroup>| {

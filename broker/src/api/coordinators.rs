@@ -5,7 +5,7 @@
 use super::Api;
 use crate::broker::Broker;
 use crate::endpoint::Endpoint;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -30,7 +30,7 @@ fn find(
     access: Access,
     endpoint: Arc<Endpoint>,
     request: FindCoordinatorRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let found = match request.key_type {
         GROUP => {
@@ -52,7 +52,7 @@ fn respond(
     endpoint: &Endpoint,
     request: FindCoordinatorRequest,
     found: Result<(), Code>,
-    answer: Answer,
+    answer: Responder,
 ) {
     let of = |key: StrBytes| {
         let may_know = match request.key_type {

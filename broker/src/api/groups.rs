@@ -6,7 +6,7 @@ use super::{Api, Request, Unreadable, operations};
 use crate::broker::Broker;
 use crate::gather::Gather;
 use crate::groups::refuse_join;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::Operation;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -40,7 +40,7 @@ const PROTOCOLS_BYTES_MAX: usize = 16 << 20;
 /// From this version on a group that does not exist is an error, and not one that is dead.
 const MISSING_IS_AN_ERROR: i16 = 6;
 
-fn join(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn join(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let body: JoinGroupRequest = request.read()?;
     let bytes: usize = body.protocols.iter().map(|protocol| protocol.metadata.len()).sum();
     let may_join = request.access(broker).group(Operation::Read, &body.group_id);
@@ -72,10 +72,10 @@ fn may_be_silent(broker: &Broker, timeout_ms: i32) -> bool {
     u64::try_from(timeout_ms).is_ok_and(|ms| range.contains(&Duration::from_millis(ms)))
 }
 
-fn sync(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn sync(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: SyncGroupRequest = request.read()?;
-    let refuse = |answer: Answer, code: Code| {
+    let refuse = |answer: Responder, code: Code| {
         answer.send(&SyncGroupResponse::default().with_error_code(code.code()));
     };
     let lacks_protocol = request.protocol_type.is_none() || request.protocol_name.is_none();
@@ -98,10 +98,10 @@ fn sync(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Un
     Ok(())
 }
 
-fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: HeartbeatRequest = request.read()?;
-    let respond = |answer: Answer, result: Result<(), Code>| {
+    let respond = |answer: Responder, result: Result<(), Code>| {
         answer.send(&HeartbeatResponse::default().with_error_code(number(result)));
     };
     if request.group_id.is_empty() {
@@ -118,7 +118,7 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(
     Ok(())
 }
 
-fn leave(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn leave(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: LeaveGroupRequest = request.read()?;
     let may_leave = match request.group_id.is_empty() {
@@ -143,7 +143,7 @@ fn leave(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), U
     Ok(())
 }
 
-fn answer_leave(answer: Answer, members: Vec<MemberIdentity>, left: Vec<Result<(), Code>>) {
+fn answer_leave(answer: Responder, members: Vec<MemberIdentity>, left: Vec<Result<(), Code>>) {
     let response = LeaveGroupResponse::default();
     if answer.version() < 3 {
         // These versions have one member, and no place for its own error.
@@ -159,7 +159,7 @@ fn answer_leave(answer: Answer, members: Vec<MemberIdentity>, left: Vec<Result<(
     answer.send(&response.with_members(members.collect()));
 }
 
-fn describe(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: DescribeGroupsRequest = request.read_asking()?;
     let (version, is_asked) = (answer.version(), request.include_authorized_operations);
@@ -208,7 +208,7 @@ fn described_in(
     group
 }
 
-fn list(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn list(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: ListGroupsRequest = request.read()?;
     let version = answer.version();
@@ -239,7 +239,7 @@ fn list(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Un
     Ok(())
 }
 
-fn delete(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn delete(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let mut ids = request.read::<DeleteGroupsRequest>()?.groups_names;
     ids.sort();

@@ -5,7 +5,7 @@
 use super::Api;
 use crate::broker::Broker;
 use crate::error::code_of;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
 use loglane::{Isolation, ListedOffset, OffsetQuery, Partition};
@@ -48,7 +48,7 @@ pub(super) fn reads(request: &ListOffsetsRequest) -> bool {
     })
 }
 
-fn send(broker: &Broker, access: &Access, request: ListOffsetsRequest, answer: Answer) {
+fn send(broker: &Broker, access: &Access, request: ListOffsetsRequest, answer: Responder) {
     let isolation = isolation(&request);
     let response = list(request, answer.version(), |topic| {
         let found = broker.topics.find_allowed(access, Operation::Describe, TopicKey::Name(topic));

@@ -7,7 +7,7 @@ use super::{Api, operations};
 use crate::broker::Broker;
 use crate::endpoint::Endpoint;
 use crate::internal::is_internal;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::topics::{Topic, TopicKey};
 use loglane_protocol::ResponseError as Code;
@@ -31,7 +31,7 @@ fn handle(
     access: Access,
     endpoint: Arc<Endpoint>,
     request: MetadataRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let may_create = broker.options.auto_create_topics && request.allow_auto_topic_creation;
     let is_missing = |topic: &MetadataRequestTopic| {

@@ -34,7 +34,7 @@ mod users;
 mod versions;
 
 use crate::broker::Broker;
-use crate::net::{Answer, Handler};
+use crate::net::{Handler, Responder};
 use crate::security::{Access, Direction, Form};
 use crate::shares::Session;
 use crate::sync::Mutex;
@@ -72,7 +72,7 @@ pub(crate) struct Request {
 impl Request {
     /// Counts bytes for the quotas of the client. It waits before its next requests if there are too many, and is told how
     /// many milliseconds.
-    fn charge(&self, broker: &Broker, answer: &Answer) -> i32 {
+    fn charge(&self, broker: &Broker, answer: &Responder) -> i32 {
         let client_id = self.client_id.as_ref().map_or("", |id| id.as_str());
         charge(broker, &self.client, client_id, Direction::Produce, self.body.len() as u64, answer)
     }
@@ -103,7 +103,7 @@ fn charge(
     client_id: &str,
     direction: Direction,
     bytes: u64,
-    answer: &Answer,
+    answer: &Responder,
 ) -> i32 {
     let Some(user) = client.login.user() else { return 0 };
     let quotas = &broker.security.quotas;
@@ -121,13 +121,13 @@ struct Api {
     versions: VersionRange,
     /// Whether clients that ask for all APIs are told of it.
     is_told: bool,
-    handle: fn(&Arc<Broker>, Request, Answer) -> Result<(), Unreadable>,
+    handle: fn(&Arc<Broker>, Request, Responder) -> Result<(), Unreadable>,
 }
 
 impl Api {
     const fn new<M: Message>(
         key: ApiKey,
-        handle: fn(&Arc<Broker>, Request, Answer) -> Result<(), Unreadable>,
+        handle: fn(&Arc<Broker>, Request, Responder) -> Result<(), Unreadable>,
     ) -> Api {
         Api { key, versions: M::VERSIONS, is_told: true, handle }
     }
@@ -227,12 +227,12 @@ impl Handler for Broker {
         is_one_of(&WAITS_LONG, request)
     }
 
-    fn handle(self: &Arc<Broker>, client: &Arc<Client>, request: Bytes, answer: Answer) {
+    fn handle(self: &Arc<Broker>, client: &Arc<Client>, request: Bytes, answer: Responder) {
         handle(self, client, request, answer);
     }
 }
 
-fn handle(broker: &Arc<Broker>, client: &Arc<Client>, request: Bytes, answer: Answer) {
+fn handle(broker: &Arc<Broker>, client: &Arc<Client>, request: Bytes, answer: Responder) {
     if client.login.form() == Some(Form::Bare) {
         return sasl::authenticate_bare(broker, client, request, answer);
     }

@@ -7,7 +7,7 @@ use super::topics::{PARTITIONS_MAX, check_replicas};
 use crate::broker::Broker;
 use crate::error::{Refused, code_of, described};
 use crate::internal::is_internal;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
 use loglane::{CleanupPolicy, LeaderEpoch, Offset, Partition};
@@ -64,7 +64,12 @@ pub(super) const APIS: &[Api] = &[
     ),
 ];
 
-fn create(broker: &Arc<Broker>, access: Access, request: CreatePartitionsRequest, answer: Answer) {
+fn create(
+    broker: &Arc<Broker>,
+    access: Access,
+    request: CreatePartitionsRequest,
+    answer: Responder,
+) {
     let broker = Arc::clone(broker);
     Arc::clone(&broker).admin.run(move || {
         let results = request.topics.iter().map(|topic| {
@@ -130,7 +135,7 @@ fn delete_records(
     broker: &Arc<Broker>,
     access: Access,
     request: DeleteRecordsRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let broker = Arc::clone(broker);
     Arc::clone(&broker).disk.run(move || {

@@ -11,7 +11,7 @@ use super::{Api, Request};
 use crate::broker::Broker;
 use crate::error::code_of;
 use crate::leader::{Leader, Uncommitted};
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::sync::Mutex;
 use crate::topics::{Topic, TopicKey};
@@ -52,7 +52,7 @@ struct UnderWay {
     /// Appends without a result, and one for the request itself until all are submitted.
     left: AtomicUsize,
     responses: Mutex<Vec<TopicProduceResponse>>,
-    answer: Mutex<Option<Answer>>,
+    answer: Mutex<Option<Responder>>,
     wants_response: bool,
     /// How long the client's next requests wait.
     throttle_ms: i32,
@@ -64,7 +64,7 @@ fn handle(
     request: ProduceRequest,
     may_be_internal: bool,
     throttle_ms: i32,
-    answer: Answer,
+    answer: Responder,
 ) {
     let acks_are_known = acks_are_known(&request);
     let version = answer.version();
@@ -261,7 +261,7 @@ fn acks_are_known(request: &ProduceRequest) -> bool {
 
 impl UnderWay {
     /// With a response for each partition, and nothing submitted yet.
-    fn new(request: &ProduceRequest, throttle_ms: i32, answer: Answer) -> Arc<UnderWay> {
+    fn new(request: &ProduceRequest, throttle_ms: i32, answer: Responder) -> Arc<UnderWay> {
         let by_id = answer.version() >= 13;
         let mut responses = Vec::with_capacity(request.topic_data.len());
         for topic in &request.topic_data {

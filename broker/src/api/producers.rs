@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::Answer;
 use super::Api;
+use super::Responder;
 use crate::broker::Broker;
 use crate::error::code_of;
 use crate::gather::Gather;
@@ -116,7 +116,7 @@ fn write_markers(
     broker: &Arc<Broker>,
     allowed: Result<(), Code>,
     request: WriteTxnMarkersRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let mut all = Vec::new();
     for marker in &request.markers {

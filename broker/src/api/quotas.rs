@@ -5,7 +5,7 @@
 use super::Api;
 use crate::broker::Broker;
 use crate::error::Refused;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, CLIENT_ID, Entity, Operation, USER, Values};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -107,7 +107,12 @@ fn shown((entity, values): (Entity, Values)) -> described::EntryData {
     entry.with_values(values.collect())
 }
 
-fn alter(broker: &Arc<Broker>, access: Access, request: AlterClientQuotasRequest, answer: Answer) {
+fn alter(
+    broker: &Arc<Broker>,
+    access: Access,
+    request: AlterClientQuotasRequest,
+    answer: Responder,
+) {
     let broker = Arc::clone(broker);
     Arc::clone(&broker).jobs.run(move || {
         let allowed = access.cluster(Operation::AlterConfigs).map_err(|code| (code, None));

@@ -4,7 +4,7 @@
 
 use super::{Api, Client, Request, Unreadable};
 use crate::broker::Broker;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Form, Refusal, Reply};
 use bytes::Bytes;
 use loglane_protocol::ResponseError as Code;
@@ -25,7 +25,7 @@ pub(super) fn comes_first(key: i16) -> bool {
     APIS.iter().any(|api| api.key as i16 == key) || key == ApiKey::ApiVersions as i16
 }
 
-fn choose(_: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn choose(_: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let asked: SaslHandshakeRequest = request.read()?;
     let offered = &request.client.endpoint.security.mechanisms;
     let names = offered.iter().map(|mechanism| StrBytes::from_static_str(mechanism.name()));
@@ -45,7 +45,11 @@ fn choose(_: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unrea
     Ok(())
 }
 
-fn authenticate(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn authenticate(
+    broker: &Arc<Broker>,
+    request: Request,
+    answer: Responder,
+) -> Result<(), Unreadable> {
     let token = request.read::<SaslAuthenticateRequest>()?.auth_bytes;
     let response = SaslAuthenticateResponse::default();
     if request.client.login.form() != Some(Form::Request) {
@@ -75,7 +79,7 @@ pub(super) fn authenticate_bare(
     broker: &Arc<Broker>,
     client: &Arc<Client>,
     token: Bytes,
-    answer: Answer,
+    answer: Responder,
 ) {
     go_on(broker, client, token, answer, |answer, result| {
         if let Ok(reply) = result {
@@ -89,8 +93,8 @@ fn go_on(
     broker: &Arc<Broker>,
     client: &Arc<Client>,
     token: Bytes,
-    answer: Answer,
-    respond: impl FnOnce(Answer, Result<Reply, Refusal>) + Send + 'static,
+    answer: Responder,
+    respond: impl FnOnce(Responder, Result<Reply, Refusal>) + Send + 'static,
 ) {
     let (broker, client) = (Arc::clone(broker), Arc::clone(client));
     Arc::clone(&broker).security.logins.run(move || {
@@ -98,7 +102,7 @@ fn go_on(
             return answer.without_response();
         }
         let security = &client.endpoint.security;
-        let result = client.login.go_on(&broker.security.users, security, &token);
+        let result = client.login.authenticate(&broker.security.users, security, &token);
         if let Err(refusal) = &result {
             refused(&client, &refusal.reason);
             return broker.timers.run_in(security.failure_delay, move || respond(answer, result));

@@ -10,7 +10,7 @@ use crate::broker::Broker;
 use crate::gather::Gather;
 use crate::groups::Refusal;
 use crate::internal::is_internal;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -32,7 +32,7 @@ const MISSING_TOPICS: i8 = 3;
 /// The status of a description that there is none of.
 const NOT_STORED: i8 = 1;
 
-fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let body: StreamsGroupHeartbeatRequest = request.read()?;
     if !Protocol::Streams.is_on(broker) {
         respond(answer, Err(Code::UnsupportedVersion.into()));
@@ -66,7 +66,7 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(
     Ok(())
 }
 
-fn respond(answer: Answer, mut result: Result<StreamsGroupHeartbeatResponse, Refusal>) {
+fn respond(answer: Responder, mut result: Result<StreamsGroupHeartbeatResponse, Refusal>) {
     // Members of version 0 do not report the offsets of their tasks, and Kafka 4.3.1 names no interval for that.
     if let (0, Ok(response)) = (answer.version(), &mut result) {
         response.task_offset_interval_ms = 0;
@@ -198,7 +198,7 @@ fn knows_topics(access: &Access, group: &DescribedGroup) -> Result<(), Code> {
     topics.try_for_each(|name| access.topic(Operation::Describe, name))
 }
 
-fn describe(broker: &Arc<Broker>, request: Request, answer: Answer) -> Result<(), Unreadable> {
+fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let (access, version) = (request.access(broker), request.version);
     let request: StreamsGroupDescribeRequest = request.read_asking()?;
     let described = Gather::new(request.group_ids.len(), |groups: Vec<DescribedGroup>| {

@@ -7,7 +7,7 @@ use crate::broker::Broker;
 use crate::configs::{self, Change, Stored};
 use crate::error::{Refused, code_of, described};
 use crate::internal;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
 use loglane::Uuid;
@@ -44,7 +44,7 @@ pub(super) const PARTITIONS_MAX: usize = 10_000;
 /// Longest name of a topic.
 const NAME_BYTES_MAX: usize = 249;
 
-fn create(broker: &Arc<Broker>, access: Access, request: CreateTopicsRequest, answer: Answer) {
+fn create(broker: &Arc<Broker>, access: Access, request: CreateTopicsRequest, answer: Responder) {
     let broker = Arc::clone(broker);
     Arc::clone(&broker).admin.run(move || {
         let counts = request.topics.iter().map(|topic| match topic.assignments.len() {
@@ -244,7 +244,7 @@ fn refuse<T>(code: Code, message: &str) -> Result<T, Refused> {
     Err((code, Some(message.to_owned())))
 }
 
-fn delete(broker: &Arc<Broker>, access: Access, request: DeleteTopicsRequest, answer: Answer) {
+fn delete(broker: &Arc<Broker>, access: Access, request: DeleteTopicsRequest, answer: Responder) {
     let broker = Arc::clone(broker);
     let may_delete = broker.options.delete_topics;
     let disabled = match answer.version() {

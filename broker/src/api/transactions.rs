@@ -4,7 +4,7 @@
 
 use super::Api;
 use crate::broker::Broker;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::transactions::{EPOCH_FOR_EACH, Producer, Transaction, new_producer_id, offsets_of};
 use loglane_protocol::ResponseError as Code;
@@ -60,7 +60,7 @@ fn init_producer_id(
     broker: &Arc<Broker>,
     access: &Access,
     request: &InitProducerIdRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let version = answer.version();
     let reply = move |initialised: Result<Producer, Code>| {
@@ -106,7 +106,7 @@ fn add_offsets(
     broker: &Arc<Broker>,
     access: &Access,
     request: &AddOffsetsToTxnRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let may_add = access
         .transactional_id(Operation::Write, &request.transactional_id)
@@ -125,7 +125,7 @@ fn add_offsets(
     broker.transactions.enter(id, producer, partitions, Some(0), then);
 }
 
-fn end(broker: &Arc<Broker>, access: &Access, request: &EndTxnRequest, answer: Answer) {
+fn end(broker: &Arc<Broker>, access: &Access, request: &EndTxnRequest, answer: Responder) {
     if let Err(code) = access.transactional_id(Operation::Write, &request.transactional_id) {
         return answer.send(&EndTxnResponse::default().with_error_code(code.code()));
     }

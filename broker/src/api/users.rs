@@ -5,7 +5,7 @@
 use super::Api;
 use crate::broker::Broker;
 use crate::error::Refused;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::security::{Credential, Credentials, ITERATIONS, Mechanism};
 use loglane_protocol::ResponseError as Code;
@@ -47,7 +47,7 @@ fn describe(
     broker: &Arc<Broker>,
     access: &Access,
     request: DescribeUserScramCredentialsRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     if let Err(code) = access.cluster(Operation::Describe) {
         let response = DescribeUserScramCredentialsResponse::default();
@@ -115,7 +115,7 @@ fn alter(
     broker: &Arc<Broker>,
     access: Access,
     request: AlterUserScramCredentialsRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let broker = Arc::clone(broker);
     Arc::clone(&broker).jobs.run(move || {

@@ -4,7 +4,7 @@
 
 use super::features::FEATURES;
 use super::{Api, Client};
-use crate::net::Answer;
+use crate::net::Responder;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
@@ -70,7 +70,7 @@ pub(super) fn told(
 
 /// Answers a request for an API or a version that is not served. Without a version that both know there is no response that
 /// the client could read: its connection ends, as with Kafka.
-pub(super) fn refuse(key: i16, version: i16, client: &Client, answer: Answer) {
+pub(super) fn refuse(key: i16, version: i16, client: &Client, answer: Responder) {
     if key == ApiKey::ApiVersions as i16 {
         // The client learns from this what to ask for, whatever its version.
         let response = all(0).with_error_code(Code::UnsupportedVersion.code());

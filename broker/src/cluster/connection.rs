@@ -4,7 +4,7 @@
 
 use super::End;
 use super::stream::{Patience, Stream, connected};
-use crate::security::{OwnLogin, Proof};
+use crate::security::{OwnLogin, SaslClient};
 use bytes::{Bytes, BytesMut};
 use loglane_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader,
@@ -130,7 +130,7 @@ impl Connection {
         if offered.error_code != 0 {
             return Err(refused(&format!("the node takes {:?}", offered.mechanisms)));
         }
-        let (mut proof, message) = Proof::begin(login)?;
+        let (mut proof, message) = SaslClient::begin(login)?;
         let mut next = Some(message);
         while let Some(message) = next {
             let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());

@@ -4,7 +4,7 @@
 
 use super::connection::{read, written};
 use super::controllers::{Controllers, FromController, Line};
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::Principal;
 use crate::threads::Threads;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -53,8 +53,8 @@ impl Forwarder {
         request: Bytes,
         client: &Principal,
         host: &str,
-        answer: Answer,
-        refuse: impl FnOnce(Answer, Code) + Send + 'static,
+        answer: Responder,
+        refuse: impl FnOnce(Responder, Code) + Send + 'static,
     ) {
         let then = move |response: Result<Bytes, Code>| match response {
             // It has the number of the client's request in its header.

@@ -3,12 +3,12 @@
 #![forbid(unsafe_code)]
 
 use super::classic::Outcome;
-use crate::net::Answer;
+use crate::net::Responder;
 use bytes::Bytes;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::{JoinGroupRequest, JoinGroupResponse, SyncGroupResponse};
 
-pub(super) fn join(answer: Answer, mut response: JoinGroupResponse) {
+pub(super) fn join(answer: Responder, mut response: JoinGroupResponse) {
     let version = answer.version();
     if version < 7 {
         response.protocol_type = None;
@@ -23,12 +23,12 @@ pub(super) fn join(answer: Answer, mut response: JoinGroupResponse) {
     answer.send(&response);
 }
 
-pub(crate) fn refuse_join(answer: Answer, request: &JoinGroupRequest, code: Code) {
+pub(crate) fn refuse_join(answer: Responder, request: &JoinGroupRequest, code: Code) {
     let response = JoinGroupResponse::default().with_member_id(request.member_id.clone());
     join(answer, response.with_error_code(code.code()));
 }
 
-pub(super) fn sync(answer: Answer, mut response: SyncGroupResponse) {
+pub(super) fn sync(answer: Responder, mut response: SyncGroupResponse) {
     if answer.version() < 5 {
         (response.protocol_type, response.protocol_name) = (None, None);
     }

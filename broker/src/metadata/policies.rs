@@ -4,7 +4,7 @@
 
 use super::record::{OF_BROKER, OF_GROUP, OF_TOPIC, credential, entity, mechanism, rule};
 use crate::configs::{OfGroups, Source, Values};
-use crate::security::rules::Rule;
+use crate::security::acls::Rule;
 use crate::security::{self, Credentials, Entity, Security};
 use loglane::Uuid;
 use loglane_protocol::messages::MetadataRecord;

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use crate::security::rules::Rule;
+use crate::security::acls::Rule;
 use crate::security::{Credential, Entity, Mechanism};
 use bytes::BytesMut;
 use loglane::Uuid;

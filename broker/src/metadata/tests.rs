@@ -6,7 +6,7 @@ use super::cluster::Cluster;
 use super::record::{OF_GROUP, OF_TOPIC, of_quota, of_rule, of_setting, of_user, written};
 use super::{AdoptedPartition, KafkaNode, Policies, Takeover, is_adopted, records_of_topic};
 use crate::configs::OfGroups;
-use crate::security::rules::Rule;
+use crate::security::acls::Rule;
 use crate::security::{Access, Credential, Entity, Mechanism, Operation, Principal, Security};
 use crate::threads::Threads;
 use crate::{Options, SecurityOptions};

@@ -6,7 +6,7 @@ use super::record::{
     OF_BROKER, OF_GROUP, OF_TOPIC, of_quota, of_rule, of_setting, of_user, written,
 };
 use crate::configs::{self, OfGroups, Remembered};
-use crate::security::rules::Rule;
+use crate::security::acls::Rule;
 use crate::security::{Quotas, Users, is_former_spelling, rules_of};
 use bytes::Bytes;
 use loglane::Uuid;

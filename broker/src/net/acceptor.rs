@@ -3,8 +3,8 @@
 #![forbid(unsafe_code)]
 
 use super::Outbox;
+use super::connection_quotas::{Admission, ConnectionQuotas};
 use super::outbox::Mail;
-use super::places::{Places, Room};
 use crate::endpoint::Endpoint;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use std::io::{self, ErrorKind};
@@ -14,19 +14,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The broker accepts clients again after this time when the system had no descriptor or no memory for one.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(super) struct Acceptor {
     /// The number of the listeners' events in the epoll.
     event: u64,
-    listeners: Vec<Listening>,
-    places: Arc<Places>,
+    listeners: Vec<ListenerSocket>,
+    quotas: Arc<ConnectionQuotas>,
     accepted: usize,
     /// The time at which the clients that have to wait are accepted.
     next: Option<Instant>,
 }
 
-struct Listening {
+struct ListenerSocket {
     socket: TcpListener,
     endpoint: Arc<Endpoint>,
     /// The epoll reports new clients. It is off while clients have to wait, since the epoll would report them all the time.
@@ -50,26 +50,26 @@ impl Acceptor {
         epoll: &OwnedFd,
         event: u64,
         listeners: Vec<(TcpListener, Arc<Endpoint>)>,
-        places: &Arc<Places>,
+        quotas: &Arc<ConnectionQuotas>,
     ) -> io::Result<Acceptor> {
         let listeners = listeners.into_iter().map(|(socket, endpoint)| {
             socket.set_nonblocking(true)?;
             epoll::add(epoll, &socket, EventData::new_u64(event), EventFlags::IN)?;
-            Ok(Listening { socket, endpoint, is_watched: true })
+            Ok(ListenerSocket { socket, endpoint, is_watched: true })
         });
         let listeners = listeners.collect::<io::Result<_>>()?;
-        Ok(Acceptor { event, listeners, places: Arc::clone(places), accepted: 0, next: None })
+        Ok(Acceptor { event, listeners, quotas: Arc::clone(quotas), accepted: 0, next: None })
     }
 
     /// Accepts the clients that wait. Returns a time after which more of them can be accepted, if that is not at once.
     pub(super) fn accept(&mut self, epoll: &OwnedFd, loops: &[Arc<Outbox>]) -> Option<Duration> {
         let mut later = None;
-        for number in 0..self.listeners.len() {
-            let accepted = self.accept_from(number, loops);
+        for index in 0..self.listeners.len() {
+            let accepted = self.accept_from(index, loops);
             if let Accepted::Later(time) = accepted {
                 later = Some(later.map_or(time, |other: Duration| other.min(time)));
             }
-            let Some(listener) = self.listeners.get_mut(number) else { continue };
+            let Some(listener) = self.listeners.get_mut(index) else { continue };
             let watch = accepted == Accepted::All;
             if watch != listener.is_watched {
                 let flags = if watch { EventFlags::IN } else { EventFlags::empty() };
@@ -89,20 +89,20 @@ impl Acceptor {
         later
     }
 
-    fn accept_from(&mut self, number: usize, loops: &[Arc<Outbox>]) -> Accepted {
-        let Some(Listening { socket, endpoint, .. }) = self.listeners.get(number) else {
+    fn accept_from(&mut self, index: usize, loops: &[Arc<Outbox>]) -> Accepted {
+        let Some(ListenerSocket { socket, endpoint, .. }) = self.listeners.get(index) else {
             return Accepted::All;
         };
         loop {
             let now = Instant::now();
-            match self.places.room(number, now) {
-                Room::Free => {}
-                Room::Closed => return Accepted::Full,
-                Room::Full(max) => {
+            match self.quotas.admission(index, now) {
+                Admission::Free => {}
+                Admission::Closed => return Accepted::Full,
+                Admission::Full(max) => {
                     tracing::warn!(max, listener = %endpoint.address, "no more clients can connect until others leave");
                     return Accepted::Full;
                 }
-                Room::Later(time) => return Accepted::Later(time),
+                Admission::Later(time) => return Accepted::Later(time),
             }
             let (socket, address) = match socket.accept() {
                 Ok(accepted) => accepted,
@@ -112,16 +112,16 @@ impl Acceptor {
                     ErrorKind::ConnectionAborted | ErrorKind::Interrupted => continue,
                     _ => {
                         tracing::warn!(%error, "cannot accept a client");
-                        return Accepted::Later(AGAIN);
+                        return Accepted::Later(RETRY_BACKOFF);
                     }
                 },
             };
-            match self.places.take(number, address.ip(), now) {
-                Ok(place) => {
+            match self.quotas.take(index, address.ip(), now) {
+                Ok(permit) => {
                     let outbox = loops.get(self.accepted % loops.len());
                     self.accepted += 1;
                     if let Some(outbox) = outbox {
-                        outbox.post(Mail::Client(socket, Arc::clone(endpoint), place));
+                        outbox.post(Mail::Client(socket, Arc::clone(endpoint), permit));
                     }
                 }
                 Err(max) => {

@@ -2,25 +2,25 @@
 
 #![forbid(unsafe_code)]
 
-use super::backlog::Load;
-use super::input::{Got, Input, Terms};
-use super::memory::{SMALL_BYTES, Share};
-use super::places::Place;
-use super::progress::Progress;
+use super::connection_quotas::ConnectionPermit;
+use super::idle::IdleTracker;
+use super::input::{Input, ReadLimits, ReadOutcome};
+use super::request_memory::{SMALL_BYTES, Share};
+use super::response_memory::ResponseReservation;
 use super::stream::Stream;
-use super::{Answer, Client, Handler, Memory, Outbox, Response, Shared};
+use super::{Client, Handler, Memory, Outbox, Responder, Response, Shared};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A connection has at most this number of requests under way.
-const UNDER_WAY_MAX: usize = 64;
+const IN_FLIGHT_MAX: usize = 64;
 /// A connection is read this often before the other connections get their turn.
 const READS: usize = 16;
 
 pub(super) struct Connection<H: Handler> {
-    number: u64,
+    id: u64,
     stream: Stream,
     client: Arc<Client<H::Sessions>>,
     input: Input,
@@ -43,9 +43,9 @@ pub(super) struct Connection<H: Handler> {
     sent: u64,
     /// The connection is in a queue of connections that wait for memory.
     awaits_memory: bool,
-    progress: Progress,
+    progress: IdleTracker,
     /// The place must be free only after the socket is closed, so this field stands below the stream.
-    _place: Place,
+    _permit: ConnectionPermit,
 }
 
 enum Slot {
@@ -71,7 +71,7 @@ enum Sent {
 
 /// Why the broker ends a connection that had no error.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum GivenUp {
+pub(super) enum CloseReason {
     /// Nobody has used the connection for a long time.
     Idle,
     /// The client stopped in the middle of a request or a response, and others wait for its memory.
@@ -88,20 +88,20 @@ pub(super) enum Next {
     /// When memory is free.
     Memory,
     /// When clients have read more of their answers.
-    Backlog,
+    ResponseMemory,
     /// Never.
     Closed,
 }
 
 impl<H: Handler> Connection<H> {
     pub(super) fn new(
-        number: u64,
+        id: u64,
         stream: Stream,
         client: Arc<Client<H::Sessions>>,
-        _place: Place,
+        _permit: ConnectionPermit,
     ) -> Connection<H> {
         Connection {
-            number,
+            id,
             stream,
             client,
             input: Input::default(),
@@ -115,8 +115,8 @@ impl<H: Handler> Connection<H> {
             sending: None,
             sent: 0,
             awaits_memory: false,
-            progress: Progress::default(),
-            _place,
+            progress: IdleTracker::default(),
+            _permit,
         }
     }
 
@@ -134,12 +134,12 @@ impl<H: Handler> Connection<H> {
     }
 
     /// Checks whether the client makes progress. `is_memory_awaited` says that other clients wait for memory.
-    pub(super) fn look(
+    pub(super) fn check_idle(
         &mut self,
         now: Instant,
         idle_max: Duration,
         is_memory_awaited: bool,
-    ) -> Option<GivenUp> {
+    ) -> Option<CloseReason> {
         let is_worked_on = |slot: &Slot| !matches!(slot, Slot::Answered(_));
         let is_paused = self.pauses > 0 && self.input.missing() == 0;
         // A client that waits for the broker is not idle.
@@ -147,17 +147,17 @@ impl<H: Handler> Connection<H> {
             self.progress.note();
         }
         if self.progress.quiet_for(now) >= idle_max {
-            return Some(GivenUp::Idle);
+            return Some(CloseReason::Idle);
         }
         if !is_memory_awaited || self.awaits_memory {
             self.progress.forget_pace();
             return None;
         }
         let load = self.sending.as_ref().and_then(|response| response.load.as_ref());
-        let held = self.input.held_bytes() + load.map_or(0, Load::bytes);
+        let held = self.input.held_bytes() + load.map_or(0, ResponseReservation::bytes);
         let sending = self.sending.as_ref().map_or(0, Response::sent);
         let moved = self.input.received() + self.sent + sending;
-        self.progress.has_stalled(now, held, moved).then_some(GivenUp::Stalled)
+        self.progress.has_stalled(now, held, moved).then_some(CloseReason::Stalled)
     }
 
     /// The next requests of the client wait until [`Connection::resume`].
@@ -213,7 +213,7 @@ impl<H: Handler> Connection<H> {
                 return self.ended(&error);
             }
             if !self.start_requests(&shared.handler, outbox) {
-                return Next::Backlog;
+                return Next::ResponseMemory;
             }
             // If a client sends faster than it is answered, its next bytes stay in the socket.
             if !self.input.frames.is_empty() {
@@ -231,14 +231,14 @@ impl<H: Handler> Connection<H> {
                     of_logins.min(shared.request_bytes_max)
                 }
             };
-            let terms = Terms { memory, size_max, is_alone: self.answers.is_empty() };
+            let limits = ReadLimits { memory, size_max, is_alone: self.answers.is_empty() };
             let scratch = scratch.get_mut(..bytes_max).unwrap_or_default();
-            match self.input.read(&mut self.stream, scratch, terms) {
-                Ok(Got::More) => {}
+            match self.input.read(&mut self.stream, scratch, limits) {
+                Ok(ReadOutcome::More) => {}
                 // After the client's last byte the socket is still readable: the next read reports the end.
-                Ok(Got::Nothing) => self.is_readable = self.is_ending,
-                Ok(Got::NoMemory) => return Next::Memory,
-                Ok(Got::End) => return Next::Closed,
+                Ok(ReadOutcome::Nothing) => self.is_readable = self.is_ending,
+                Ok(ReadOutcome::NoMemory) => return Next::Memory,
+                Ok(ReadOutcome::End) => return Next::Closed,
                 Err(error) => return self.ended(&error),
             }
         }
@@ -297,14 +297,14 @@ impl<H: Handler> Connection<H> {
         while let Some(frame) = self.input.frames.front() {
             let is_append = H::is_append(frame.as_ref());
             let may_join = |slot: &Slot| is_append && !matches!(slot, Slot::Request { .. });
-            if self.answers.len() >= UNDER_WAY_MAX || !self.answers.iter().all(may_join) {
+            if self.answers.len() >= IN_FLIGHT_MAX || !self.answers.iter().all(may_join) {
                 return true;
             }
-            if !is_append && outbox.backlog.is_full() && H::answers_much(frame.as_ref()) {
+            if !is_append && outbox.response_memory.is_full() && H::answers_much(frame.as_ref()) {
                 return false;
             }
             let Some(frame) = self.input.frames.pop_front() else { return true };
-            let mut answer = Answer::new(outbox, self.number, self.requests);
+            let mut answer = Responder::new(outbox, self.id, self.requests);
             self.requests += 1;
             self.appends += usize::from(is_append);
             let (slot, request) = match is_append {

@@ -8,7 +8,7 @@ use std::any::Any;
 /// Kafka's codes of the errors in a response. An API that is not in these lists has its errors uncounted.
 pub(super) fn codes(response: &dyn Any) -> Vec<i16> {
     /// Responses that have a code themselves, lists with one, and lists of lists.
-    macro_rules! look {
+    macro_rules! codes_of {
         (
             $($outer_type:ty: $outer:ident of $inner:ident,)*;
             $($own_type:ty,)*;
@@ -27,7 +27,7 @@ pub(super) fn codes(response: &dyn Any) -> Vec<i16> {
             })*
         };
     }
-    look! {
+    codes_of! {
         ProduceResponse: responses of partition_responses,
         OffsetCommitResponse: topics of partitions,
         DeleteRecordsResponse: topics of partitions,

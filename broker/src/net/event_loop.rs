@@ -3,9 +3,9 @@
 #![forbid(unsafe_code)]
 
 use super::acceptor::Acceptor;
-use super::connection::{Connection, GivenUp, Next};
+use super::connection::{CloseReason, Connection, Next};
+use super::connection_quotas::{ConnectionPermit, ConnectionQuotas};
 use super::outbox::Mail;
-use super::places::{Place, Places};
 use super::stream::Stream;
 use super::{Client, Handler, Loops, Memory, Outbox};
 use crate::endpoint::Endpoint;
@@ -36,13 +36,13 @@ const ROUNDS: u32 = 8;
 /// A connection that found no memory for its request tries again after this time.
 const MEMORY_WAIT: Duration = Duration::from_millis(2);
 /// How often a loop checks whether its clients make progress, and how often while a client waits for memory.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-const LOOK_SOON: Duration = Duration::from_millis(250);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_CHECK_INTERVAL_UNDER_PRESSURE: Duration = Duration::from_millis(250);
 /// The loop checks this often within the time after which a connection is idle, but not more often than the minimum below.
-const LOOKS_WITHIN_IDLE: u32 = 8;
-const LOOK_EVERY_MIN: Duration = Duration::from_millis(20);
+const CHECKS_PER_IDLE_TIMEOUT: u32 = 8;
+const IDLE_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(20);
 /// How long a client may take to log in.
-const LOGIN_TIME: Duration = Duration::from_secs(60);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What all event loops of a server have in common.
 pub(crate) struct Shared<H> {
@@ -53,7 +53,7 @@ pub(crate) struct Shared<H> {
     pub(crate) loops: Arc<Loops>,
     /// The memory of all requests.
     pub(crate) memory: Arc<Memory>,
-    pub(crate) places: Arc<Places>,
+    pub(crate) quotas: Arc<ConnectionQuotas>,
     /// The size of the largest request.
     pub(crate) request_bytes_max: usize,
     /// A connection that nobody has used for so long ends.
@@ -62,7 +62,7 @@ pub(crate) struct Shared<H> {
 
 pub(crate) struct EventLoop<H: Handler> {
     /// The number of this loop.
-    number: usize,
+    index: usize,
     shared: Arc<Shared<H>>,
     outbox: Arc<Outbox>,
     /// Only one of the loops has listeners.
@@ -79,10 +79,10 @@ pub(crate) struct EventLoop<H: Handler> {
     /// Connections that wait for memory of requests, in their order.
     await_memory: VecDeque<u64>,
     /// Connections that wait until clients have read more of their answers.
-    await_backlog: VecDeque<u64>,
+    await_response_memory: VecDeque<u64>,
     /// This loop has told the others that some of its connections wait.
     awaits_memory: bool,
-    next_look: Instant,
+    next_idle_check: Instant,
     /// The number of the engine's first event that this loop has not looked at.
     next_event: u64,
     scratch: Vec<u8>,
@@ -90,7 +90,7 @@ pub(crate) struct EventLoop<H: Handler> {
 
 impl<H: Handler> EventLoop<H> {
     pub(crate) fn new(
-        number: usize,
+        index: usize,
         outbox: &Arc<Outbox>,
         shared: &Arc<Shared<H>>,
         listeners: Vec<(TcpListener, Arc<Endpoint>)>,
@@ -99,9 +99,9 @@ impl<H: Handler> EventLoop<H> {
         epoll::add(&epoll, outbox.fd(), EventData::new_u64(OUTBOX), EventFlags::IN)?;
         let engine = shared.engine.poll_fd().map_err(io::Error::other)?;
         epoll::add(&epoll, engine, EventData::new_u64(ENGINE), EventFlags::IN)?;
-        let acceptor = Acceptor::new(&epoll, LISTENER, listeners, &shared.places)?;
+        let acceptor = Acceptor::new(&epoll, LISTENER, listeners, &shared.quotas)?;
         Ok(EventLoop {
-            number,
+            index,
             shared: Arc::clone(shared),
             outbox: Arc::clone(outbox),
             acceptor,
@@ -112,9 +112,9 @@ impl<H: Handler> EventLoop<H> {
             next: FIRST,
             due: BTreeSet::new(),
             await_memory: VecDeque::new(),
-            await_backlog: VecDeque::new(),
+            await_response_memory: VecDeque::new(),
             awaits_memory: false,
-            next_look: Instant::now(),
+            next_idle_check: Instant::now(),
             next_event: 0,
             scratch: vec![0; SCRATCH_BYTES],
         })
@@ -132,7 +132,7 @@ impl<H: Handler> EventLoop<H> {
             self.outbox.take(&mut mail);
             mail.drain(..).for_each(|mail| self.deliver(mail));
             self.give_memory();
-            std::mem::take(&mut self.due).into_iter().for_each(|number| self.turn(number));
+            std::mem::take(&mut self.due).into_iter().for_each(|id| self.turn(id));
             let polled = self.shared.engine.poll(ENGINE_TIME).map_err(io::Error::other)?;
             let may_sleep = self.due.is_empty() && self.outbox.may_sleep();
             if !may_sleep && rounds < ROUNDS {
@@ -140,13 +140,13 @@ impl<H: Handler> EventLoop<H> {
                 continue;
             }
             rounds = 0;
-            let until_look = self.look();
+            let until_check = self.check_idle();
             let mut wait = if polled.more || !may_sleep { Duration::ZERO } else { polled.within };
-            wait = wait.min(until_look);
+            wait = wait.min(until_check);
             if self.awaits_memory {
                 wait = wait.min(MEMORY_WAIT);
             }
-            self.share_duty()?;
+            self.elect_poller()?;
             self.outbox.traffic.connections(self.connections.len());
             let timeout = wait.try_into().map_err(io::Error::other)?;
             events.clear();
@@ -166,8 +166,8 @@ impl<H: Handler> EventLoop<H> {
     /// Lets connections that wait for memory go on in their order, as long as there is memory.
     fn give_memory(&mut self) {
         self.give_to(|this| &mut this.await_memory);
-        self.give_to(|this| &mut this.await_backlog);
-        let awaits_memory = !self.await_memory.is_empty() || !self.await_backlog.is_empty();
+        self.give_to(|this| &mut this.await_response_memory);
+        let awaits_memory = !self.await_memory.is_empty() || !self.await_response_memory.is_empty();
         if awaits_memory != self.awaits_memory {
             self.awaits_memory = awaits_memory;
             self.shared.memory.set_waiting(awaits_memory);
@@ -179,11 +179,11 @@ impl<H: Handler> EventLoop<H> {
     }
 
     fn give_to(&mut self, queue: fn(&mut EventLoop<H>) -> &mut VecDeque<u64>) {
-        while let Some(number) = queue(self).pop_front() {
-            let Some(connection) = self.connections.get_mut(&number) else { continue };
+        while let Some(id) = queue(self).pop_front() {
+            let Some(connection) = self.connections.get_mut(&id) else { continue };
             connection.set_awaits_memory(false);
-            self.turn(number);
-            if queue(self).back() == Some(&number) {
+            self.turn(id);
+            if queue(self).back() == Some(&id) {
                 // It still has to wait, and stays the first.
                 queue(self).rotate_right(1);
                 break;
@@ -192,41 +192,45 @@ impl<H: Handler> EventLoop<H> {
     }
 
     /// Checks whether clients make progress, if it is time for that. Returns the time until the next check.
-    fn look(&mut self) -> Duration {
+    fn check_idle(&mut self) -> Duration {
         let (now, is_memory_awaited) = (Instant::now(), self.shared.memory.is_awaited());
         let idle_max = self.shared.idle_max;
-        let every = if is_memory_awaited { LOOK_SOON } else { LOOK_EVERY };
-        let every = every.min((idle_max / LOOKS_WITHIN_IDLE).max(LOOK_EVERY_MIN));
-        self.next_look = self.next_look.min(now + every);
-        if now < self.next_look {
-            return self.next_look - now;
+        let every = if is_memory_awaited {
+            IDLE_CHECK_INTERVAL_UNDER_PRESSURE
+        } else {
+            IDLE_CHECK_INTERVAL
+        };
+        let every = every.min((idle_max / CHECKS_PER_IDLE_TIMEOUT).max(IDLE_CHECK_INTERVAL_MIN));
+        self.next_idle_check = self.next_idle_check.min(now + every);
+        if now < self.next_idle_check {
+            return self.next_idle_check - now;
         }
-        self.next_look = now + every;
-        let mut given_up = Vec::new();
-        for (number, connection) in &mut self.connections {
-            if let Some(why) = connection.look(now, idle_max, is_memory_awaited) {
-                given_up.push(*number);
+        self.next_idle_check = now + every;
+        let mut expired = Vec::new();
+        for (id, connection) in &mut self.connections {
+            if let Some(why) = connection.check_idle(now, idle_max, is_memory_awaited) {
+                expired.push(*id);
                 match why {
-                    GivenUp::Idle => {
+                    CloseReason::Idle => {
                         tracing::debug!(client = connection.host(), "a connection was idle")
                     }
-                    GivenUp::Stalled => tracing::warn!(
+                    CloseReason::Stalled => tracing::warn!(
                         client = connection.host(),
                         "a client stopped in the middle of a request or a response, and others need its memory"
                     ),
                 }
             }
         }
-        given_up.into_iter().for_each(|number| self.remove(number));
-        if self.number == 0 {
-            self.look_for_faults();
+        expired.into_iter().for_each(|id| self.remove(id));
+        if self.index == 0 {
+            self.poll_engine_faults();
         }
         every
     }
 
     /// Ends the server if one of its callbacks has panicked in the engine. The engine goes on after that, but the broker's work is half
     /// done, and clients would wait for it.
-    fn look_for_faults(&mut self) {
+    fn poll_engine_faults(&mut self) {
         let read = self.shared.engine.events(self.next_event);
         self.next_event = read.next;
         let mut events = read.events.iter();
@@ -236,35 +240,35 @@ impl<H: Handler> EventLoop<H> {
     }
 
     /// Watches the engine, or leaves that to another loop.
-    fn share_duty(&mut self) -> io::Result<()> {
-        let duty = &self.shared.loops.duty;
-        duty.set_appends(self.number, self.appends);
-        let watches = duty.is_for(self.number);
+    fn elect_poller(&mut self) -> io::Result<()> {
+        let poller = &self.shared.loops.poller;
+        poller.set_appends(self.index, self.appends);
+        let watches = poller.is_for(self.index);
         if watches != self.watches_engine {
             let engine = self.shared.engine.poll_fd().map_err(io::Error::other)?;
             let flags = if watches { EventFlags::IN } else { EventFlags::empty() };
             epoll::modify(&self.epoll, engine, EventData::new_u64(ENGINE), flags)?;
             self.watches_engine = watches;
             if watches {
-                duty.hold(self.number);
+                poller.hold(self.index);
             }
         }
         Ok(())
     }
 
     fn happened(&mut self, event: &Event) {
-        let (flags, number) = (event.flags, event.data.u64());
-        match number {
+        let (flags, id) = (event.flags, event.data.u64());
+        match id {
             ENGINE => {}
             OUTBOX => self.outbox.drain(),
             LISTENER => self.accept(),
             _ => {
-                if let Some(connection) = self.connections.get_mut(&number) {
+                if let Some(connection) = self.connections.get_mut(&id) {
                     let closing = EventFlags::RDHUP | EventFlags::HUP | EventFlags::ERR;
                     let to_read = flags.intersects(EventFlags::IN | closing);
                     let to_write = flags.intersects(EventFlags::OUT | closing);
                     connection.is_ready(to_read, to_write, flags.intersects(closing));
-                    self.due.insert(number);
+                    self.due.insert(id);
                 }
             }
         }
@@ -280,28 +284,28 @@ impl<H: Handler> EventLoop<H> {
     fn deliver(&mut self, mail: Mail) {
         match mail {
             Mail::Task(task) => task(),
-            Mail::Client(socket, endpoint, place) => {
-                if let Err(error) = self.add(socket, endpoint, place) {
+            Mail::Client(socket, endpoint, permit) => {
+                if let Err(error) = self.add(socket, endpoint, permit) {
                     tracing::warn!(%error, "cannot serve a client");
                 }
             }
             Mail::Accept => self.accept(),
-            Mail::Pause { connection: number, time } => {
-                if let Some(connection) = self.connections.get_mut(&number) {
+            Mail::Pause { connection: id, time } => {
+                if let Some(connection) = self.connections.get_mut(&id) {
                     connection.pause();
                     let outbox = Arc::clone(&self.outbox);
-                    let resume = move || outbox.post(Mail::Resume { connection: number });
+                    let resume = move || outbox.post(Mail::Resume { connection: id });
                     self.shared.timers.run_in(time, resume);
                 }
             }
-            Mail::Resume { connection: number } => {
-                if let Some(connection) = self.connections.get_mut(&number) {
+            Mail::Resume { connection: id } => {
+                if let Some(connection) = self.connections.get_mut(&id) {
                     connection.resume();
-                    self.due.insert(number);
+                    self.due.insert(id);
                 }
             }
             Mail::HangUp { connection } => self.remove(connection),
-            Mail::Answer { connection, sequence, response } => {
+            Mail::Responder { connection, sequence, response } => {
                 if let Some(known) = self.connections.get_mut(&connection) {
                     self.appends -= known.appends();
                     known.answered(sequence, response);
@@ -312,62 +316,67 @@ impl<H: Handler> EventLoop<H> {
         }
     }
 
-    fn add(&mut self, socket: TcpStream, endpoint: Arc<Endpoint>, place: Place) -> io::Result<()> {
+    fn add(
+        &mut self,
+        socket: TcpStream,
+        endpoint: Arc<Endpoint>,
+        permit: ConnectionPermit,
+    ) -> io::Result<()> {
         socket.set_nonblocking(true)?;
         socket.set_nodelay(true)?;
         // By this the system notices clients that have disappeared while they wait for the broker.
         sockopt::set_socket_keepalive(&socket, true)?;
         let client = Arc::new(Client::new(socket.peer_addr()?, endpoint));
-        let number = self.next;
+        let id = self.next;
         self.next += 1;
         // The epoll reports each change once, so the connection remembers what it has not read or sent.
         let flags = EventFlags::IN | EventFlags::OUT | EventFlags::RDHUP | EventFlags::ET;
-        epoll::add(&self.epoll, &socket, EventData::new_u64(number), flags)?;
+        epoll::add(&self.epoll, &socket, EventData::new_u64(id), flags)?;
         if client.login.user().is_none() {
-            self.expect_login(&client, number);
+            self.expect_login(&client, id);
         }
         let tls = client.endpoint.security.tls.as_ref().map(TlsFiles::config);
         let stream = Stream::new(socket, tls)?;
-        self.connections.insert(number, Connection::new(number, stream, client, place));
-        self.due.insert(number);
+        self.connections.insert(id, Connection::new(id, stream, client, permit));
+        self.due.insert(id);
         Ok(())
     }
 
     /// Ends the connection if its client does not log in soon, since others need the descriptor.
-    fn expect_login(&self, client: &Arc<Client<H::Sessions>>, number: u64) {
+    fn expect_login(&self, client: &Arc<Client<H::Sessions>>, id: u64) {
         let (client, outbox) = (Arc::clone(client), Arc::clone(&self.outbox));
-        self.shared.timers.run_in(LOGIN_TIME, move || {
+        self.shared.timers.run_in(LOGIN_TIMEOUT, move || {
             if client.login.user().is_none() && !client.is_gone() {
                 tracing::warn!(client = %client.host, "a client did not log in for a minute");
-                outbox.post(Mail::HangUp { connection: number });
+                outbox.post(Mail::HangUp { connection: id });
             }
         });
     }
 
-    fn turn(&mut self, number: u64) {
-        let Some(connection) = self.connections.get_mut(&number) else { return };
+    fn turn(&mut self, id: u64) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
         self.appends -= connection.appends();
         let next = connection.turn(&self.shared, &self.outbox, &mut self.scratch);
         self.appends += connection.appends();
         match next {
             Next::Event => {}
-            Next::Turn => drop(self.due.insert(number)),
+            Next::Turn => drop(self.due.insert(id)),
             Next::Memory => {
                 if !connection.set_awaits_memory(true) {
-                    self.await_memory.push_back(number);
+                    self.await_memory.push_back(id);
                 }
             }
-            Next::Backlog => {
+            Next::ResponseMemory => {
                 if !connection.set_awaits_memory(true) {
-                    self.await_backlog.push_back(number);
+                    self.await_response_memory.push_back(id);
                 }
             }
-            Next::Closed => self.remove(number),
+            Next::Closed => self.remove(id),
         }
     }
 
-    fn remove(&mut self, number: u64) {
-        if let Some(connection) = self.connections.remove(&number) {
+    fn remove(&mut self, id: u64) {
+        if let Some(connection) = self.connections.remove(&id) {
             self.appends -= connection.appends();
         }
     }

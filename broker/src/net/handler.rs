@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Answer, Client};
+use super::{Client, Responder};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -25,6 +25,6 @@ pub(crate) trait Handler: Send + Sync + 'static {
         self: &Arc<Self>,
         client: &Arc<Client<Self::Sessions>>,
         request: Bytes,
-        answer: Answer,
+        answer: Responder,
     );
 }

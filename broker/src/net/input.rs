@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::Memory;
-use super::memory::Buffer;
+use super::request_memory::Buffer;
 use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Default for Partial {
 
 /// The limits of a connection's requests.
 #[derive(Clone, Copy)]
-pub(super) struct Terms<'a> {
+pub(super) struct ReadLimits<'a> {
     pub(super) memory: &'a Arc<Memory>,
     /// The largest request.
     pub(super) size_max: usize,
@@ -47,7 +47,7 @@ pub(super) struct Terms<'a> {
 
 /// The outcome of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Got {
+pub(super) enum ReadOutcome {
     /// Bytes, and there may be more.
     More,
     /// No bytes: the socket is empty now.
@@ -64,16 +64,16 @@ impl Input {
         &mut self,
         socket: &mut impl Read,
         scratch: &mut [u8],
-        terms: Terms<'_>,
-    ) -> io::Result<Got> {
+        limits: ReadLimits<'_>,
+    ) -> io::Result<ReadOutcome> {
         if let Partial::Body { size, have, buffer, rest } = &mut self.partial {
-            if *have == buffer.len() && !buffer.grow(*size, terms.is_alone) {
-                return Ok(Got::NoMemory);
+            if *have == buffer.len() && !buffer.grow(*size, limits.is_alone) {
+                return Ok(ReadOutcome::NoMemory);
             }
             if !rest.is_empty() {
                 let rest = std::mem::take(rest);
-                self.feed(&rest, terms)?;
-                return Ok(Got::More);
+                self.feed(&rest, limits)?;
+                return Ok(ReadOutcome::More);
             }
             if buffer.len() - *have > DIRECT_BYTES {
                 let wanted = buffer.bytes_mut().get_mut(*have..).unwrap_or_default();
@@ -85,7 +85,11 @@ impl Input {
                 *have += read;
                 self.received += read as u64;
                 self.end_if_whole();
-                return Ok(if read < wanted_bytes { Got::Nothing } else { Got::More });
+                return Ok(if read < wanted_bytes {
+                    ReadOutcome::Nothing
+                } else {
+                    ReadOutcome::More
+                });
             }
         }
         let read = match outcome(socket.read(scratch))? {
@@ -93,9 +97,9 @@ impl Input {
             Err(got) => return Ok(got),
         };
         self.received += read as u64;
-        self.feed(scratch.get(..read).unwrap_or_default(), terms)?;
+        self.feed(scratch.get(..read).unwrap_or_default(), limits)?;
         // A stream that fills only a part of the memory is empty now.
-        Ok(if read < scratch.len() { Got::Nothing } else { Got::More })
+        Ok(if read < scratch.len() { ReadOutcome::Nothing } else { ReadOutcome::More })
     }
 
     /// Whether bytes wait for memory that were read already.
@@ -132,32 +136,32 @@ impl Input {
         self.received
     }
 
-    fn feed(&mut self, mut bytes: &[u8], terms: Terms<'_>) -> io::Result<()> {
+    fn feed(&mut self, mut bytes: &[u8], limits: ReadLimits<'_>) -> io::Result<()> {
         while !bytes.is_empty() {
             match &mut self.partial {
                 Partial::Size { bytes: size, have } => {
-                    let (taken, rest) = bytes.split_at(bytes.len().min(4 - *have));
-                    size.get_mut(*have..*have + taken.len())
+                    let (counts, rest) = bytes.split_at(bytes.len().min(4 - *have));
+                    size.get_mut(*have..*have + counts.len())
                         .unwrap_or_default()
-                        .copy_from_slice(taken);
-                    *have += taken.len();
+                        .copy_from_slice(counts);
+                    *have += counts.len();
                     bytes = rest;
                     if *have == 4 {
-                        let size = checked(i32::from_be_bytes(*size), terms.size_max)?;
-                        let (buffer, rest) = (terms.memory.buffer(), Vec::new());
+                        let size = checked(i32::from_be_bytes(*size), limits.size_max)?;
+                        let (buffer, rest) = (limits.memory.buffer(), Vec::new());
                         self.partial = Partial::Body { size, have: 0, buffer, rest };
                     }
                 }
                 Partial::Body { size, have, buffer, rest } => {
-                    let is_alone = terms.is_alone && self.frames.is_empty();
+                    let is_alone = limits.is_alone && self.frames.is_empty();
                     if *have == buffer.len() && !buffer.grow(*size, is_alone) {
                         rest.extend_from_slice(bytes);
                         return Ok(());
                     }
                     let wanted = buffer.bytes_mut().get_mut(*have..).unwrap_or_default();
-                    let (taken, left) = bytes.split_at(bytes.len().min(wanted.len()));
-                    wanted.get_mut(..taken.len()).unwrap_or_default().copy_from_slice(taken);
-                    *have += taken.len();
+                    let (counts, left) = bytes.split_at(bytes.len().min(wanted.len()));
+                    wanted.get_mut(..counts.len()).unwrap_or_default().copy_from_slice(counts);
+                    *have += counts.len();
                     bytes = left;
                     self.end_if_whole();
                 }
@@ -175,12 +179,12 @@ impl Input {
     }
 }
 
-fn outcome(read: io::Result<usize>) -> io::Result<Result<usize, Got>> {
+fn outcome(read: io::Result<usize>) -> io::Result<Result<usize, ReadOutcome>> {
     match read {
-        Ok(0) => Ok(Err(Got::End)),
+        Ok(0) => Ok(Err(ReadOutcome::End)),
         Ok(read) => Ok(Ok(read)),
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(Err(Got::Nothing)),
-        Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(Err(Got::More)),
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(Err(ReadOutcome::Nothing)),
+        Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(Err(ReadOutcome::More)),
         Err(error) => Err(error),
     }
 }
@@ -211,8 +215,8 @@ mod tests {
         bytes
     }
 
-    fn terms(memory: &Arc<Memory>) -> Terms<'_> {
-        Terms { memory, size_max: 1000, is_alone: false }
+    fn limits(memory: &Arc<Memory>) -> ReadLimits<'_> {
+        ReadLimits { memory, size_max: 1000, is_alone: false }
     }
 
     fn frames(input: &Input) -> Vec<&[u8]> {
@@ -226,7 +230,7 @@ mod tests {
         for step in 1..bytes.len() {
             let (mut input, memory) = (Input::default(), Memory::new(1 << 20));
             for part in bytes.chunks(step) {
-                input.feed(part, terms(&memory)).unwrap();
+                input.feed(part, limits(&memory)).unwrap();
             }
             assert_eq!(frames(&input), requests, "by {step} bytes");
         }
@@ -236,11 +240,11 @@ mod tests {
     fn a_size_that_no_request_has_is_refused() {
         let memory = Memory::new(1 << 20);
         for size in [0_i32, -1, 1001] {
-            let fed = Input::default().feed(&size.to_be_bytes(), terms(&memory));
+            let fed = Input::default().feed(&size.to_be_bytes(), limits(&memory));
             assert_eq!(fed.unwrap_err().kind(), io::ErrorKind::InvalidData);
         }
-        let terms = Terms { size_max: 100 << 20, ..terms(&memory) };
-        assert!(Input::default().feed(b"GET / HTTP/1.1", terms).is_err());
+        let limits = ReadLimits { size_max: 100 << 20, ..limits(&memory) };
+        assert!(Input::default().feed(b"GET / HTTP/1.1", limits).is_err());
     }
 
     #[test]
@@ -251,13 +255,13 @@ mod tests {
         let mut exception = memory.buffer();
         assert!(exception.grow(8, false));
         let read = |input: &mut Input, mut bytes: &[u8]| {
-            input.read(&mut bytes, &mut [0; 64], terms(&memory)).unwrap()
+            input.read(&mut bytes, &mut [0; 64], limits(&memory)).unwrap()
         };
-        assert_eq!(read(&mut input, &framed(&[b"abcdefgh", b"ij"])), Got::Nothing);
+        assert_eq!(read(&mut input, &framed(&[b"abcdefgh", b"ij"])), ReadOutcome::Nothing);
         assert!(input.has_rest() && input.frames.is_empty());
-        assert_eq!(read(&mut input, b"more"), Got::NoMemory);
+        assert_eq!(read(&mut input, b"more"), ReadOutcome::NoMemory);
         drop((used, exception));
-        assert_eq!(read(&mut input, b"more"), Got::More);
+        assert_eq!(read(&mut input, b"more"), ReadOutcome::More);
         assert_eq!(frames(&input), [&b"abcdefgh"[..], b"ij"]);
     }
 
@@ -268,9 +272,9 @@ mod tests {
         let request: Vec<u8> = (0..300_000_u32).map(|at| (at % 251) as u8).collect();
         let bytes = framed(&[&request, b"next"]);
         let (mut input, mut left) = (Input::default(), &bytes[..]);
-        let terms = Terms { size_max: 1 << 20, ..terms(&memory) };
+        let limits = ReadLimits { size_max: 1 << 20, ..limits(&memory) };
         while !left.is_empty() {
-            input.read(&mut left, &mut [0; 5000], terms).unwrap();
+            input.read(&mut left, &mut [0; 5000], limits).unwrap();
         }
         assert_eq!(frames(&input), [&request[..], b"next"]);
         assert_eq!((input.received(), input.missing()), (bytes.len() as u64, 0));

@@ -2,26 +2,26 @@
 
 #![forbid(unsafe_code)]
 
-use super::duty::Duty;
-use super::{Backlog, Outbox};
+use super::engine_poller::EnginePoller;
+use super::{Outbox, ResponseMemory};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 pub(crate) struct Loops {
     pub(crate) outboxes: Vec<Arc<Outbox>>,
-    pub(super) duty: Duty,
+    pub(super) poller: EnginePoller,
     is_over: AtomicBool,
     /// Why the server has ended by itself.
     fault: OnceLock<String>,
 }
 
 impl Loops {
-    pub(crate) fn new(count: usize, backlog: &Arc<Backlog>) -> io::Result<Loops> {
-        let outboxes = (0..count).map(|_| Ok(Arc::new(Outbox::new(backlog)?)));
+    pub(crate) fn new(count: usize, response_memory: &Arc<ResponseMemory>) -> io::Result<Loops> {
+        let outboxes = (0..count).map(|_| Ok(Arc::new(Outbox::new(response_memory)?)));
         let outboxes: io::Result<_> = outboxes.collect();
-        let (duty, is_over) = (Duty::new(count), AtomicBool::new(false));
-        Ok(Loops { outboxes: outboxes?, duty, is_over, fault: OnceLock::new() })
+        let (poller, is_over) = (EnginePoller::new(count), AtomicBool::new(false));
+        Ok(Loops { outboxes: outboxes?, poller, is_over, fault: OnceLock::new() })
     }
 
     pub(crate) fn is_over(&self) -> bool {

@@ -2,9 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::places::Place;
+use super::connection_quotas::ConnectionPermit;
 use super::traffic::Traffic;
-use super::{Backlog, Response};
+use super::{Response, ResponseMemory};
 use crate::endpoint::Endpoint;
 use crate::sync::{Mutex, MutexGuard};
 use rustix::event::{EventfdFlags, eventfd};
@@ -17,7 +17,7 @@ use std::time::Duration;
 /// One thing for an event loop to do.
 pub(crate) enum Mail {
     /// The answer to a request; `None` if the client expects none.
-    Answer { connection: u64, sequence: u64, response: Option<Response> },
+    Responder { connection: u64, sequence: u64, response: Option<Response> },
     /// Ends a connection, since one of its requests cannot be answered.
     HangUp { connection: u64 },
     /// Makes the next requests of a client wait for this time, since it was too fast.
@@ -27,7 +27,7 @@ pub(crate) enum Mail {
     /// Work that runs on the loop's thread.
     Task(Box<dyn FnOnce() + Send>),
     /// A client that another loop has accepted, with the listener to which it connected.
-    Client(TcpStream, Arc<Endpoint>, Place),
+    Client(TcpStream, Arc<Endpoint>, ConnectionPermit),
     /// Clients can be accepted again.
     Accept,
 }
@@ -42,15 +42,15 @@ pub(crate) struct Outbox {
     /// Counts what the loop has done.
     pub(crate) traffic: Traffic,
     /// The answers of all loops that clients have not read yet.
-    pub(super) backlog: Arc<Backlog>,
+    pub(super) response_memory: Arc<ResponseMemory>,
 }
 
 impl Outbox {
-    pub(crate) fn new(backlog: &Arc<Backlog>) -> std::io::Result<Outbox> {
+    pub(crate) fn new(response_memory: &Arc<ResponseMemory>) -> std::io::Result<Outbox> {
         let waker = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         let (mail, sleeps) = (Mutex::new(Some(Vec::new())), AtomicBool::new(false));
-        let (traffic, backlog) = (Traffic::default(), Arc::clone(backlog));
-        Ok(Outbox { mail, sleeps, waker, traffic, backlog })
+        let (traffic, response_memory) = (Traffic::default(), Arc::clone(response_memory));
+        Ok(Outbox { mail, sleeps, waker, traffic, response_memory })
     }
 
     /// Sends a message to the loop. After the loop has ended this drops the message, such as the socket of a client that nobody will serve.
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn what_comes_for_a_loop_that_has_ended_is_let_go() {
-        let outbox = Outbox::new(&Backlog::new(0)).unwrap();
+        let outbox = Outbox::new(&ResponseMemory::new(0)).unwrap();
         let (before, let_go) = std::sync::mpsc::channel::<()>();
         let after = before.clone();
         outbox.run(move || drop(before));
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn a_wake_that_is_written_late_wakes_once() {
-        let outbox = Outbox::new(&Backlog::new(0)).unwrap();
+        let outbox = Outbox::new(&ResponseMemory::new(0)).unwrap();
         assert!(outbox.may_sleep());
         // Whoever wakes has taken the flag, and the loop awakes for another reason before the write.
         assert!(outbox.sleeps.swap(false, Ordering::SeqCst));

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::backlog::Load;
+use super::response_memory::ResponseReservation;
 use super::stream::{Stream, Tls};
 use bytes::{BufMut, BytesMut};
 use loglane::Lease;
@@ -33,7 +33,7 @@ pub(crate) struct Response {
     /// The connection ends when this is sent.
     pub(super) is_last: bool,
     /// Counts its memory, if that is worth it.
-    pub(super) load: Option<Load>,
+    pub(super) load: Option<ResponseReservation>,
 }
 
 impl Response {
@@ -124,11 +124,11 @@ impl Response {
             } else if let Some((_, lease)) = lease {
                 piece.resize(ENCRYPTED_BYTES, 0);
                 let read = lease.copy(self.sent_of_lease, &mut piece).map_err(io::Error::other)?;
-                let taken = to.encrypt(piece.get(..read).unwrap_or_default())?;
-                self.sent_of_lease += taken as u64;
+                let counts = to.encrypt(piece.get(..read).unwrap_or_default())?;
+                self.sent_of_lease += counts as u64;
                 if self.sent_of_lease == lease.bytes() {
                     (self.next, self.sent_of_lease) = (self.next + 1, 0);
-                } else if taken == 0 {
+                } else if counts == 0 {
                     return Err(io::Error::other("records are shorter than was said"));
                 }
             } else {

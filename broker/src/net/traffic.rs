@@ -65,8 +65,8 @@ impl Traffic {
     /// An append is on disk, or has failed.
     pub(crate) fn append(&self, took: Duration) {
         let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        let place = BOUNDS_US.partition_point(|bound| *bound < us);
-        if let Some(count) = self.appends.get(place) {
+        let permit = BOUNDS_US.partition_point(|bound| *bound < us);
+        if let Some(count) = self.appends.get(permit) {
             count.fetch_add(1, Relaxed);
         }
         self.appends_us.fetch_add(us, Relaxed);

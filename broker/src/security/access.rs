@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::rules::{self, Asker, Operation, Rule, Rules, Verdict};
+use super::acls::{self, Decision, Operation, Requester, Rule, Rules};
 use super::{Principal, SecurityOptions};
 use crate::store::Store;
 use crate::sync::RwLock;
@@ -105,20 +105,20 @@ impl Access {
     }
 
     pub(crate) fn topic(&self, operation: Operation, name: &str) -> Result<(), Code> {
-        self.check(operation, rules::TOPIC, name, Code::TopicAuthorizationFailed)
+        self.check(operation, acls::TOPIC, name, Code::TopicAuthorizationFailed)
     }
 
     pub(crate) fn group(&self, operation: Operation, id: &str) -> Result<(), Code> {
-        self.check(operation, rules::GROUP, id, Code::GroupAuthorizationFailed)
+        self.check(operation, acls::GROUP, id, Code::GroupAuthorizationFailed)
     }
 
     pub(crate) fn transactional_id(&self, operation: Operation, id: &str) -> Result<(), Code> {
         let code = Code::TransactionalIdAuthorizationFailed;
-        self.check(operation, rules::TRANSACTIONAL_ID, id, code)
+        self.check(operation, acls::TRANSACTIONAL_ID, id, code)
     }
 
     pub(crate) fn cluster(&self, operation: Operation) -> Result<(), Code> {
-        self.check(operation, rules::CLUSTER, CLUSTER_NAME, Code::ClusterAuthorizationFailed)
+        self.check(operation, acls::CLUSTER, CLUSTER_NAME, Code::ClusterAuthorizationFailed)
     }
 
     /// Whether there may be a topic with which this is allowed.
@@ -126,9 +126,9 @@ impl Access {
         let Some(limits) = &self.limits else { return true };
         // A name that no rule is about, unless it is about all.
         self.topic(operation, "\0").is_ok() || {
-            limits.asker().is_some_and(|asker| {
-                limits.authorizer.is_super(asker.principal)
-                    || limits.rules.allows_any(asker, operation, rules::TOPIC)
+            limits.requester().is_some_and(|requester| {
+                limits.authorizer.is_super(requester.principal)
+                    || limits.rules.allows_any(requester, operation, acls::TOPIC)
             })
         }
     }
@@ -164,15 +164,15 @@ impl Access {
         code: Code,
     ) -> Result<(), Code> {
         let Some(limits) = &self.limits else { return Ok(()) };
-        let asker = limits.asker().ok_or(code)?;
-        let is_allowed = limits.authorizer.is_super(asker.principal)
-            || match limits.rules.verdict(asker, operation, resource_type, name) {
-                Verdict::Allowed => true,
-                Verdict::Denied => false,
-                Verdict::Unknown => limits.authorizer.allows_unknown,
+        let requester = limits.requester().ok_or(code)?;
+        let is_allowed = limits.authorizer.is_super(requester.principal)
+            || match limits.rules.decide(requester, operation, resource_type, name) {
+                Decision::Allowed => true,
+                Decision::Denied => false,
+                Decision::Unknown => limits.authorizer.allows_unknown,
             };
         if !is_allowed {
-            let (principal, host) = (asker.principal.text(), asker.host);
+            let (principal, host) = (requester.principal.text(), requester.host);
             tracing::debug!(principal, host, ?operation, ?code, name, "not allowed");
         }
         is_allowed.then_some(()).ok_or(code)
@@ -181,7 +181,7 @@ impl Access {
 
 impl Limits {
     /// `None` before the login.
-    fn asker(&self) -> Option<Asker<'_>> {
-        Some(Asker { principal: self.user.as_deref()?, host: &self.host })
+    fn requester(&self) -> Option<Requester<'_>> {
+        Some(Requester { principal: self.user.as_deref()?, host: &self.host })
     }
 }

@@ -4,7 +4,7 @@
 
 use super::jaas::PlainUsers;
 use super::mapping::MappingRules;
-use super::renewal::TlsFiles;
+use super::tls_reload::TlsFiles;
 use super::{Mechanism, Principal, SecurityOptions};
 use crate::{Error, Listener};
 use std::collections::BTreeMap;

@@ -13,18 +13,18 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// Logins again are at least so far apart, as with Kafka: checks of passwords take time that others need.
-const RENEWALS_APART: Duration = Duration::from_secs(1);
+const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Who is at the other end of a connection.
 pub(crate) struct Login {
-    state: Mutex<State>,
+    state: Mutex<LoginState>,
     user: OnceLock<Arc<Principal>>,
     started: Instant,
     /// When the time of the login is over, in milliseconds from `started`. 0: never.
     ends_ms: AtomicU64,
 }
 
-struct State {
+struct LoginState {
     step: Step,
     /// By which the client has logged in.
     mechanism: Option<Mechanism>,
@@ -104,7 +104,7 @@ impl Login {
             (false, Some(_)) => (Step::Tls, OnceLock::new()),
             (false, None) => (Step::Over, Arc::new(Principal::anonymous()).into()),
         };
-        let state = Mutex::new(State { step, mechanism: None, renewed: None });
+        let state = Mutex::new(LoginState { step, mechanism: None, renewed: None });
         Login { state, user, started: Instant::now(), ends_ms: AtomicU64::new(0) }
     }
 
@@ -128,7 +128,7 @@ impl Login {
         Ok(())
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, LoginState> {
         self.state.lock()
     }
 
@@ -165,7 +165,10 @@ impl Login {
             _ => return Err(Code::IllegalSaslState),
         };
         if is_renewal {
-            if state.renewed.is_some_and(|renewed| renewed.elapsed() < RENEWALS_APART) {
+            if state
+                .renewed
+                .is_some_and(|renewed| renewed.elapsed() < REAUTHENTICATION_INTERVAL_MIN)
+            {
                 return Err(Code::IllegalSaslState);
             }
             state.renewed = Some(Instant::now());
@@ -178,7 +181,7 @@ impl Login {
     }
 
     /// Takes the next message of the client, and gives the one to answer with. This may take milliseconds.
-    pub(crate) fn go_on(
+    pub(crate) fn authenticate(
         &self,
         users: &Users,
         security: &ListenerSecurity,

@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod access;
+pub(crate) mod acls;
 mod base64_text;
 mod credential;
 mod host;
@@ -21,14 +22,13 @@ mod mapping;
 mod options;
 mod outgoing;
 mod principal;
-mod proof;
 mod quotas;
-mod renewal;
-pub(crate) mod rules;
+mod sasl_client;
 mod scram;
 mod settings;
 mod subject;
 mod tls;
+mod tls_reload;
 mod users;
 mod verifier;
 
@@ -39,21 +39,21 @@ pub(crate) use listener::ListenerSecurity;
 pub(crate) use login::{Form, Login, Refusal, Reply};
 pub use options::{ClientCertificate, Mechanism, SecurityOptions};
 pub(crate) use outgoing::{Outgoing, OwnLogin};
-pub(crate) use proof::Proof;
+pub(crate) use sasl_client::SaslClient;
 pub(crate) use users::Credentials;
 pub use users::Users;
 
+pub(crate) use acls::Operation;
 pub(crate) use principal::Principal;
 pub(crate) use quotas::{CLIENT_ID, Direction, Entity, Quotas, USER, Values};
-pub(crate) use renewal::TlsFiles;
-pub(crate) use rules::Operation;
 pub(crate) use settings::{of_one_listener, without_mechanism};
 pub(crate) use subject::is_former_spelling;
+pub(crate) use tls_reload::TlsFiles;
 
 use crate::jobs::Jobs;
 use crate::threads::Threads;
 use crate::{Error, Listener};
-use rules::Rule;
+use acls::Rule;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -83,8 +83,8 @@ impl Security {
             None => (Users::told(), Quotas::told()),
         };
         let authorizer = Authorizer::new(dir, options)?.map(Arc::new);
-        let needs_users = |(number, listener): (usize, Listener)| {
-            let own = options.of_listener(number);
+        let needs_users = |(index, listener): (usize, Listener)| {
+            let own = options.of_listener(index);
             listener.sasl && own.is_ok_and(|own| own.by_name.plain_users.is_none())
         };
         let mut listeners = listeners.into_iter().enumerate();

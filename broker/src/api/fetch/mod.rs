@@ -10,7 +10,7 @@ mod session;
 use super::{Api, Client, Request, charge};
 use crate::broker::Broker;
 use crate::error::code_of;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::Direction;
 use bytes::Bytes;
 use loglane::{FetchOptions, Isolation, Lease, Offset, Partition, Uuid};
@@ -39,7 +39,7 @@ const BYTES_MAX: u64 = 55 << 20;
 struct Fetch {
     broker: Arc<Broker>,
     client: Arc<Client>,
-    answer: Answer,
+    answer: Responder,
     client_id: StrBytes,
     isolation: Isolation,
     bytes_max: u64,
@@ -70,7 +70,7 @@ struct Found {
     lease: Option<Lease>,
 }
 
-fn handle(broker: &Arc<Broker>, from: &Request, request: FetchRequest, answer: Answer) {
+fn handle(broker: &Arc<Broker>, from: &Request, request: FetchRequest, answer: Responder) {
     let (fetch, bytes_min, wait) = Fetch::new(broker, from, &request, answer);
     let access = from.access(broker);
     match from.client.sessions.fetches.take(&access, &broker.topics, request) {
@@ -92,7 +92,7 @@ impl Fetch {
         broker: &Arc<Broker>,
         from: &Request,
         request: &FetchRequest,
-        answer: Answer,
+        answer: Responder,
     ) -> (Fetch, u64, Duration) {
         let isolation = match request.isolation_level {
             0 => Isolation::HighWatermark,

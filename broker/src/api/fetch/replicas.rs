@@ -10,7 +10,7 @@ use crate::api::member::{may, member};
 use crate::api::{Api, Request, Unreadable};
 use crate::broker::Broker;
 use crate::cluster::{AtDamage, LogEnd, Member, Replica};
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
 use loglane::{Isolation, Partition};
@@ -74,7 +74,7 @@ fn handle(
     broker: &Arc<Broker>,
     from: &Request,
     request: FetchRequest,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let (member, access) = (Arc::clone(member(broker)?), from.access(broker));
     let reader = Reader::of(broker, &request, from.version);

@@ -11,7 +11,7 @@ use crate::broker::Broker;
 use crate::cluster::Image;
 use crate::configs::Dynamic;
 use crate::error::Refused;
-use crate::net::Answer;
+use crate::net::Responder;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::{AlterConfigsRequest, ApiKey, IncrementalAlterConfigsRequest};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub(super) const APIS: &[Api] = &[
 fn alter<R: Altering + Forwarded>(
     broker: &Arc<Broker>,
     request: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let (asked, member) = (request.read::<R>()?, Arc::clone(member(broker)?));
     let broker = Arc::clone(broker);

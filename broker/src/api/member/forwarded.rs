@@ -8,7 +8,7 @@
 use super::member;
 use crate::api::{Api, Request, Unreadable};
 use crate::broker::Broker;
-use crate::net::Answer;
+use crate::net::Responder;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::alter_client_quotas_response as quotas;
 use loglane_protocol::messages::alter_configs_response as configs;
@@ -47,7 +47,7 @@ const fn forwarded<R: Forwarded>(key: ApiKey) -> Api {
 pub(super) fn forward<R: Forwarded>(
     broker: &Arc<Broker>,
     request: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     // Who has no name yet does not come so far.
     let Some(user) = request.client.login.user().cloned() else { return Ok(()) };

@@ -10,7 +10,7 @@ use crate::api::partitions::{deleted, ends_of_epochs};
 use crate::api::producers::describe;
 use crate::cluster::{Dir, Member, Replica};
 use crate::gather::Gather;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
 use loglane::{Isolation, ListedOffset};
@@ -94,7 +94,12 @@ pub(super) const APIS: &[Api] = &[
 ];
 
 /// Deletes records, and answers when the followers have deleted them too. Otherwise the next leader could serve them again.
-fn delete_records(member: &Member, access: &Access, request: DeleteRecordsRequest, answer: Answer) {
+fn delete_records(
+    member: &Member,
+    access: &Access,
+    request: DeleteRecordsRequest,
+    answer: Responder,
+) {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let until = Instant::now() + timeout;
     let led = |topic: &TopicName, number| member.replicas.led(TopicKey::Name(topic), number, -1);
@@ -131,7 +136,7 @@ const LATEST: i64 = -1;
 /// Earlier versions of ListOffsets do not know that an offset is not there yet.
 const KNOWS_LATER: i16 = 5;
 
-fn list_offsets(member: &Member, access: &Access, request: ListOffsetsRequest, answer: Answer) {
+fn list_offsets(member: &Member, access: &Access, request: ListOffsetsRequest, answer: Responder) {
     let (isolation, version) = (isolation(&request), answer.version());
     let is_follower = request.replica_id.0 >= 0;
     let response = list(request, version, |topic| {

@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::cluster::Image;
 use crate::cluster::image::{Node, Topic};
 use crate::internal::is_internal;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -70,7 +70,7 @@ fn answer_metadata(
     image: &Image,
     from: &Request,
     request: MetadataRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let (access, listener) = (from.access(broker), &*from.client.endpoint.name);
     let may_create = broker.options.auto_create_topics && request.allow_auto_topic_creation;

@@ -2,7 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Answer, Arc, Broker, Request, Unreadable, WITH_IDS, Wanted, may_commit, new_offset};
+use super::{
+    Arc, Broker, Request, Responder, Unreadable, WITH_IDS, Wanted, may_commit, new_offset,
+};
 use crate::groups::{Committed, Committer, NewOffset, Stale};
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
@@ -20,7 +22,7 @@ const KNOWS_EPOCHS: i16 = 9;
 pub(super) fn handle(
     broker: &Arc<Broker>,
     request: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: OffsetCommitRequest = request.read()?;
@@ -116,7 +118,11 @@ fn check(
     (topics.collect(), offsets)
 }
 
-fn respond(answer: Answer, mut topics: Vec<OffsetCommitResponseTopic>, result: Result<(), Code>) {
+fn respond(
+    answer: Responder,
+    mut topics: Vec<OffsetCommitResponseTopic>,
+    result: Result<(), Code>,
+) {
     if let Err(code) = result {
         let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         partitions.filter(|partition| partition.error_code == 0).for_each(|partition| {

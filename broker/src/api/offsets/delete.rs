@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Answer, Arc, Broker, Request, Unreadable, with_partition};
+use super::{Arc, Broker, Request, Responder, Unreadable, with_partition};
 use crate::security::Operation;
 use crate::topics::TopicKey;
 use loglane_protocol::ResponseError as Code;
@@ -15,7 +15,7 @@ use loglane_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 pub(super) fn handle(
     broker: &Arc<Broker>,
     request: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: OffsetDeleteRequest = request.read()?;
@@ -60,7 +60,7 @@ pub(super) fn handle(
 
 /// `needed` are topics that members have subscribed to.
 fn respond(
-    answer: Answer,
+    answer: Responder,
     mut topics: Vec<OffsetDeleteResponseTopic>,
     needed: Result<Vec<StrBytes>, Code>,
 ) {

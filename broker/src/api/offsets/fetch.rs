@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Answer, Arc, Broker, Request, Unreadable, WITH_IDS};
+use super::{Arc, Broker, Request, Responder, Unreadable, WITH_IDS};
 use crate::gather::Gather;
 use crate::groups::{Found, Turn};
 use crate::security::{Access, Operation};
@@ -24,7 +24,7 @@ const MANY_GROUPS: i16 = 8;
 pub(super) fn handle(
     broker: &Arc<Broker>,
     request: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: OffsetFetchRequest = request.read_asking()?;
@@ -177,7 +177,7 @@ fn failed(
     response.with_topics(topics.collect())
 }
 
-fn respond(answer: Answer, mut groups: Vec<OffsetFetchResponseGroup>) {
+fn respond(answer: Responder, mut groups: Vec<OffsetFetchResponseGroup>) {
     let (response, version) = (OffsetFetchResponse::default(), answer.version());
     if version < MANY_GROUPS {
         let group = groups.pop().unwrap_or_default();

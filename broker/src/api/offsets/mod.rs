@@ -10,7 +10,7 @@ mod transactional;
 use super::{Api, Request, Unreadable};
 use crate::broker::Broker;
 use crate::groups::{Committed, Committer, NewOffset, Stale, Turn};
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::topics::Topic;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Answer, Arc, Broker, Request, Unreadable, Wanted, may_commit, new_offset};
+use super::{Arc, Broker, Request, Responder, Unreadable, Wanted, may_commit, new_offset};
 use crate::api::produce::admit;
 use crate::cluster::Entrant;
 use crate::groups::{Committed, Committer, NewOffset, Prepared, Stale};
@@ -27,7 +27,7 @@ const ADDS_FROM: i16 = 5;
 pub(super) fn handle(
     broker: &Arc<Broker>,
     request: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: TxnOffsetCommitRequest = request.read()?;
@@ -78,7 +78,7 @@ fn commit(
     request: &TxnOffsetCommitRequest,
     prepared: Prepared,
     topics: Vec<TxnOffsetCommitResponseTopic>,
-    answer: Answer,
+    answer: Responder,
 ) {
     let version = answer.version();
     let producer = Producer { id: request.producer_id.0, epoch: request.producer_epoch };
@@ -172,7 +172,7 @@ fn check(
 }
 
 fn respond(
-    answer: Answer,
+    answer: Responder,
     mut topics: Vec<TxnOffsetCommitResponseTopic>,
     result: Result<(), Code>,
 ) {

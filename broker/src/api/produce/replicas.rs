@@ -9,7 +9,7 @@ use crate::broker::Broker;
 use crate::cluster::Replica;
 use crate::internal::is_internal;
 use crate::leader::Leader;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::Operation;
 use crate::topics::TopicKey;
 use loglane::LeaderEpoch;
@@ -43,7 +43,7 @@ fn handle(
     broker: &Arc<Broker>,
     from: &Request,
     request: ProduceRequest,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let (member, access) = (member(broker)?, from.access(broker));
     let throttle_ms = from.charge(broker, &answer);

@@ -11,7 +11,7 @@ use super::{invalid, refused};
 use crate::api::{Client, Request, Unreadable, charge};
 use crate::broker::Broker;
 use crate::fields::put_varint;
-use crate::net::{Answer, Response};
+use crate::net::{Responder, Response};
 use crate::security::Direction;
 use crate::shares::{Queue, Supply, Taken, Waiter, Wish};
 use crate::sync::Mutex;
@@ -37,7 +37,7 @@ struct Fetch {
     sender: Sender,
     client: Arc<Client>,
     client_id: StrBytes,
-    answer: Answer,
+    answer: Responder,
     wish: Wish,
     bytes_min: u64,
     until: Instant,
@@ -60,7 +60,7 @@ struct Found {
 pub(super) fn handle(
     broker: &Arc<Broker>,
     from: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let request: ShareFetchRequest = from.read()?;
     let (epoch, mut verdicts) = (request.share_session_epoch, verdicts_of!(request.topics));

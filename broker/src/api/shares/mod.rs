@@ -19,7 +19,7 @@ use super::{Api, Request, Unreadable, operations};
 use crate::broker::Broker;
 use crate::gather::Gather;
 use crate::groups::Refusal;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::shares::Call;
 use loglane_protocol::ResponseError as Code;
@@ -107,7 +107,7 @@ fn number<T>(result: &Result<T, Code>) -> i16 {
     result.as_ref().err().map_or(0, |code| code.code())
 }
 
-fn heartbeat(broker: &Arc<Broker>, from: Request, answer: Answer) -> Result<(), Unreadable> {
+fn heartbeat(broker: &Arc<Broker>, from: Request, answer: Responder) -> Result<(), Unreadable> {
     let request: ShareGroupHeartbeatRequest = from.read()?;
     let respond =
         move |beaten: Result<_, Refusal>| {
@@ -150,7 +150,7 @@ fn check(
     }
 }
 
-fn describe(broker: &Arc<Broker>, from: Request, answer: Answer) -> Result<(), Unreadable> {
+fn describe(broker: &Arc<Broker>, from: Request, answer: Responder) -> Result<(), Unreadable> {
     let request: kafka::ShareGroupDescribeRequest = from.read_asking()?;
     let gather = Gather::new(request.group_ids.len(), |groups| {
         answer.send(&kafka::ShareGroupDescribeResponse::default().with_groups(groups))

@@ -7,7 +7,7 @@ use crate::api::{Request, Unreadable};
 use crate::broker::Broker;
 use crate::gather::Gather;
 use crate::groups::{Refusal, Turn};
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::shares::{Key, Order, Progress};
 use crate::topics::{Topic, TopicKey};
@@ -39,7 +39,7 @@ fn id_of(found: &Found) -> Uuid {
 pub(super) fn describe(
     broker: &Arc<Broker>,
     from: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let request: kafka::DescribeShareGroupOffsetsRequest = from.read_asking()?;
     let groups = Gather::new(request.groups.len(), |all| {
@@ -145,7 +145,11 @@ fn end_of(
     });
 }
 
-pub(super) fn alter(broker: &Arc<Broker>, from: Request, answer: Answer) -> Result<(), Unreadable> {
+pub(super) fn alter(
+    broker: &Arc<Broker>,
+    from: Request,
+    answer: Responder,
+) -> Result<(), Unreadable> {
     let kafka::AlterShareGroupOffsetsRequest { group_id, topics } = from.read()?;
     let access = from.access(broker);
     let find = |name: &TopicName| {
@@ -196,7 +200,7 @@ pub(super) fn alter(broker: &Arc<Broker>, from: Request, answer: Answer) -> Resu
 pub(super) fn delete(
     broker: &Arc<Broker>,
     from: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let kafka::DeleteShareGroupOffsetsRequest { group_id, topics } = from.read()?;
     let access = from.access(broker);

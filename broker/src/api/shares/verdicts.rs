@@ -8,7 +8,7 @@ use crate::api::{Request, Unreadable};
 use crate::broker::Broker;
 use crate::gather::Gather;
 use crate::groups::Refusal;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::shares::{Queue, Session, Verdicts};
 use crate::topics::TopicKey;
@@ -128,7 +128,7 @@ impl Sender {
 pub(super) fn handle(
     broker: &Arc<Broker>,
     from: Request,
-    answer: Answer,
+    answer: Responder,
 ) -> Result<(), Unreadable> {
     let request: ShareAcknowledgeRequest = from.read()?;
     let (response, epoch) = (ShareAcknowledgeResponse::default(), request.share_session_epoch);

@@ -7,7 +7,7 @@ use super::code_for;
 use crate::broker::Broker;
 use crate::gather::Gather;
 use crate::internal::is_internal;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::transactions::{EPOCH_FOR_EACH, Partitions, Producer, Transaction};
 use loglane_protocol::ResponseError as Code;
@@ -24,7 +24,7 @@ pub(super) fn add_partitions(
     broker: &Arc<Broker>,
     access: &Access,
     request: AddPartitionsToTxnRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let version = answer.version();
     let transactions = match version {
@@ -44,7 +44,7 @@ pub(super) fn add_partitions(
     }
 }
 
-fn respond(answer: Answer, mut results: Vec<AddPartitionsToTxnResult>) {
+fn respond(answer: Responder, mut results: Vec<AddPartitionsToTxnResult>) {
     let response = AddPartitionsToTxnResponse::default();
     let response = match answer.version() {
         0..=3 => {

@@ -4,7 +4,7 @@
 
 use crate::broker::Broker;
 use crate::gather::Gather;
-use crate::net::Answer;
+use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::transactions::{State, Transaction};
 use loglane_protocol::ResponseError as Code;
@@ -25,7 +25,7 @@ pub(super) fn describe(
     broker: &Arc<Broker>,
     access: Access,
     request: DescribeTransactionsRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let ids = request.transactional_ids;
     let gather = Gather::new(ids.len(), move |states| {
@@ -67,7 +67,7 @@ pub(super) fn list(
     broker: &Arc<Broker>,
     access: Access,
     request: ListTransactionsRequest,
-    answer: Answer,
+    answer: Responder,
 ) {
     let pattern = request.transactional_id_pattern.as_deref().filter(|text| !text.is_empty());
     let pattern = match pattern.map(whole).transpose() {

@@ -10,7 +10,7 @@ use crate::groups::classic::{Classic, Joining, State};
 use crate::groups::own;
 use crate::groups::records::{group_key, offset_key};
 use crate::groups::table::{Group, Members};
-use crate::net::Answer;
+use crate::net::Responder;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -32,7 +32,7 @@ impl Turn<'_> {
         request: &JoinGroupRequest,
         client_id: StrBytes,
         client_host: &str,
-        answer: Answer,
+        answer: Responder,
     ) {
         let id = own(&request.group_id);
         let (now, limits, version) = (self.now(), self.limits(), answer.version());
@@ -103,7 +103,7 @@ impl Turn<'_> {
         })
     }
 
-    pub(crate) fn sync(&mut self, request: &SyncGroupRequest, answer: Answer) {
+    pub(crate) fn sync(&mut self, request: &SyncGroupRequest, answer: Responder) {
         if self.has_consumers(&request.group_id) {
             return self.sync_consumers(request, answer);
         }

@@ -9,7 +9,7 @@ use crate::groups::answers::{self, refuse_join};
 use crate::groups::classic::Joining;
 use crate::groups::consumer::About;
 use crate::groups::table::Group;
-use crate::net::Answer;
+use crate::net::Responder;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::JoinGroupResponse;
@@ -31,7 +31,7 @@ impl Turn<'_> {
         request: &JoinGroupRequest,
         client_id: StrBytes,
         client_host: &str,
-        answer: Answer,
+        answer: Responder,
     ) {
         if self.context.options.group_migration == MigrationPolicy::Disabled {
             return refuse_join(answer, request, Code::InconsistentGroupProtocol);
@@ -65,7 +65,11 @@ impl Turn<'_> {
         self.become_classic(id);
     }
 
-    pub(in crate::groups) fn sync_consumers(&mut self, request: &SyncGroupRequest, answer: Answer) {
+    pub(in crate::groups) fn sync_consumers(
+        &mut self,
+        request: &SyncGroupRequest,
+        answer: Responder,
+    ) {
         let id = &request.group_id;
         let synced = self.with_consumers(id, |group, around| group.sync(request, around));
         let response = synced

@@ -35,7 +35,7 @@ use super::share::ShareGroup;
 use super::table::{Group, Members, Table};
 use crate::context::Context;
 use crate::coordinator::{self, Change, Fate, State};
-use crate::net::Answer;
+use crate::net::Responder;
 use loglane::Partition;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -47,7 +47,7 @@ pub(crate) struct Shard {
     pub(super) table: Table,
     /// How many changes of a group are not committed yet. Those of the classic protocol do not count.
     pub(super) unsettled: HashMap<StrBytes, usize>,
-    waiting: HashMap<Ticket, Answer>,
+    waiting: HashMap<Ticket, Responder>,
     next_ticket: Ticket,
     /// Groups by the time when one of their members is late, on the steady clock.
     due: BTreeSet<(i64, StrBytes)>,
@@ -147,7 +147,7 @@ impl Turn<'_> {
     }
 
     /// Keeps an answer until its group gives it back.
-    pub(super) fn keep(&mut self, answer: Answer) -> Ticket {
+    pub(super) fn keep(&mut self, answer: Responder) -> Ticket {
         let ticket = self.state.next_ticket;
         self.state.next_ticket += 1;
         self.state.waiting.insert(ticket, answer);

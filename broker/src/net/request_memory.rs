@@ -34,12 +34,12 @@ pub(crate) struct Memory {
     is_exceeded: AtomicBool,
     /// Event loops with clients that wait for memory.
     waiting: AtomicUsize,
-    kept: Mutex<Kept>,
+    kept: Mutex<BufferPool>,
 }
 
 /// Memory of requests that are done, the oldest first.
 #[derive(Default)]
-struct Kept {
+struct BufferPool {
     buffers: VecDeque<Vec<u8>>,
     bytes: usize,
 }
@@ -104,8 +104,8 @@ impl Memory {
 
     /// Counts bytes as used, unless there are more than `bytes_max` then.
     fn take(&self, bytes: usize, bytes_max: usize) -> bool {
-        let taken = |used: usize| used.checked_add(bytes).filter(|used| *used <= bytes_max);
-        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, taken).is_ok()
+        let counts = |used: usize| used.checked_add(bytes).filter(|used| *used <= bytes_max);
+        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, counts).is_ok()
     }
 
     /// At least so many bytes, and less than twice as many.

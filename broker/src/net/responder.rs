@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::memory::Share;
 use super::outbox::Mail;
+use super::request_memory::Share;
 use super::{Outbox, Response};
 use loglane_protocol::Message;
 use loglane_protocol::messages::ApiKey;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A request that needs one answer. If it is dropped without an answer, the connection ends, since the client would wait for ever.
-pub(crate) struct Answer {
+pub(crate) struct Responder {
     outbox: Arc<Outbox>,
     connection: u64,
     /// The number of the request within its connection.
@@ -26,10 +26,10 @@ pub(crate) struct Answer {
     pub(super) memory: Option<Share>,
 }
 
-impl Answer {
-    pub(super) fn new(outbox: &Arc<Outbox>, connection: u64, sequence: u64) -> Answer {
+impl Responder {
+    pub(super) fn new(outbox: &Arc<Outbox>, connection: u64, sequence: u64) -> Responder {
         let outbox = Arc::clone(outbox);
-        Answer {
+        Responder {
             outbox,
             connection,
             sequence,
@@ -43,7 +43,7 @@ impl Answer {
     }
 
     /// Takes over what the request's header says.
-    pub(crate) fn to(mut self, api: i16, correlation_id: i32, version: i16) -> Answer {
+    pub(crate) fn to(mut self, api: i16, correlation_id: i32, version: i16) -> Responder {
         (self.api, self.correlation_id, self.version) = (api, correlation_id, version);
         self.came = (api == ApiKey::Produce as i16).then(Instant::now);
         self
@@ -120,7 +120,7 @@ impl Answer {
     fn end(mut self, mut response: Option<Response>) {
         (self.is_open, self.memory) = (false, None);
         if let Some(response) = &mut response {
-            response.load = self.outbox.backlog.add(response.memory_bytes());
+            response.load = self.outbox.response_memory.add(response.memory_bytes());
         }
         let traffic = &self.outbox.traffic;
         traffic.response(response.as_ref().map_or(0, Response::len));
@@ -128,11 +128,11 @@ impl Answer {
             traffic.append(came.elapsed());
         }
         let (connection, sequence) = (self.connection, self.sequence);
-        self.outbox.post(Mail::Answer { connection, sequence, response });
+        self.outbox.post(Mail::Responder { connection, sequence, response });
     }
 }
 
-impl Drop for Answer {
+impl Drop for Responder {
     fn drop(&mut self) {
         if self.is_open {
             self.outbox.post(Mail::HangUp { connection: self.connection });

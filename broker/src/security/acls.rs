@@ -79,7 +79,7 @@ pub(crate) struct Rules {
 
 /// What rules say of one thing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum Decision {
     Allowed,
     Denied,
     /// No rule is about it.
@@ -88,7 +88,7 @@ pub(crate) enum Verdict {
 
 /// Who asks.
 #[derive(Clone, Copy)]
-pub(crate) struct Asker<'a> {
+pub(crate) struct Requester<'a> {
     pub(crate) principal: &'a Principal,
     /// In Java's spelling.
     pub(crate) host: &'a str,
@@ -113,30 +113,30 @@ impl Rules {
         Rules { has_ranges: true, ..Rules::new(rules) }
     }
 
-    pub(crate) fn verdict(
+    pub(crate) fn decide(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         operation: Operation,
         resource_type: i8,
         name: &str,
-    ) -> Verdict {
-        let mut verdict = Verdict::Unknown;
+    ) -> Decision {
+        let mut decide = Decision::Unknown;
         for rule in self.about(resource_type, name) {
-            match self.applies(rule, asker, operation) {
-                true if rule.permission == DENY => return Verdict::Denied,
-                true => verdict = Verdict::Allowed,
+            match self.applies(rule, requester, operation) {
+                true if rule.permission == DENY => return Decision::Denied,
+                true => decide = Decision::Allowed,
                 // There are rules for it, but none for this: that is a no, unless another says yes.
-                false if verdict == Verdict::Unknown => verdict = Verdict::Denied,
+                false if decide == Decision::Unknown => decide = Decision::Denied,
                 false => {}
             }
         }
-        verdict
+        decide
     }
 
     /// Whether there may be a resource of a type with which this is allowed.
     pub(crate) fn allows_any(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         operation: Operation,
         resource_type: i8,
     ) -> bool {
@@ -144,17 +144,17 @@ impl Rules {
         let mut patterns = of_type(LITERAL).chain(of_type(PREFIXED));
         patterns.any(|(name, rules)| {
             let allows =
-                |rule: &Rule| rule.permission == ALLOW && self.applies(rule, asker, operation);
+                |rule: &Rule| rule.permission == ALLOW && self.applies(rule, requester, operation);
             rules.iter().any(allows)
-                && self.verdict(asker, operation, resource_type, name) == Verdict::Allowed
+                && self.decide(requester, operation, resource_type, name) == Decision::Allowed
         })
     }
 
-    fn applies(&self, rule: &Rule, asker: Asker<'_>, operation: Operation) -> bool {
+    fn applies(&self, rule: &Rule, requester: Requester<'_>, operation: Operation) -> bool {
         let is_from_there = rule.host == ALL
-            || is_host(&rule.host, asker.host)
-            || (self.has_ranges && is_in_range(&rule.host, asker.host));
-        is_from_there && rule.applies(asker, operation)
+            || is_host(&rule.host, requester.host)
+            || (self.has_ranges && is_in_range(&rule.host, requester.host));
+        is_from_there && rule.applies(requester, operation)
     }
 
     /// Rules about a resource: by its name, by the start of its name, or about all.
@@ -178,11 +178,11 @@ impl Rule {
     }
 
     /// Whether it is about this operation of the user, wherever the user is.
-    fn applies(&self, asker: Asker<'_>, operation: Operation) -> bool {
+    fn applies(&self, requester: Requester<'_>, operation: Operation) -> bool {
         let is_of_asker = self.principal == EVERYBODY
             || match self.permission {
-                ALLOW => asker.principal.is_allowed_as(&self.principal),
-                _ => asker.principal.is_denied_as(&self.principal),
+                ALLOW => requester.principal.is_allowed_as(&self.principal),
+                _ => requester.principal.is_denied_as(&self.principal),
             };
         let is_of_operation = self.operation == EVERYTHING
             || self.operation == operation as i8
@@ -219,17 +219,17 @@ mod tests {
 
     #[test]
     fn rules_are_weighed_as_kafka_does() {
+        use Decision::{Allowed, Denied, Unknown};
         use Operation::{Describe, DescribeConfigs, Read, Write};
-        use Verdict::{Allowed, Denied, Unknown};
         let mut all = BTreeSet::from([
             rule("orders", LITERAL, "alice", Write as i8, ALLOW),
             rule("ord", PREFIXED, "bob", EVERYTHING, ALLOW),
             rule("orders.secret", LITERAL, "*", Read as i8, DENY),
             rule("größe", PREFIXED, "alice", Read as i8, ALLOW),
         ]);
-        let verdict = |all: &BTreeSet<Rule>, who: &str, operation, name: &str| {
-            let asker = Asker { principal: &Principal::new(who), host: "10.0.0.1" };
-            Rules::new(all).verdict(asker, operation, TOPIC, name)
+        let decide = |all: &BTreeSet<Rule>, who: &str, operation, name: &str| {
+            let requester = Requester { principal: &Principal::new(who), host: "10.0.0.1" };
+            Rules::new(all).decide(requester, operation, TOPIC, name)
         };
         for (who, operation, name, expected) in [
             ("alice", Write, "orders", Allowed),
@@ -245,24 +245,24 @@ mod tests {
             ("alice", Read, "größer", Allowed),
             ("alice", Read, "grö", Unknown),
         ] {
-            assert_eq!(verdict(&all, who, operation, name), expected, "{who} {operation:?} {name}");
+            assert_eq!(decide(&all, who, operation, name), expected, "{who} {operation:?} {name}");
         }
         all.insert(rule("*", LITERAL, "carol", Read as i8, ALLOW));
-        assert_eq!(verdict(&all, "carol", Read, "anything"), Allowed);
-        assert_eq!(verdict(&all, "carol", Read, "orders.secret"), Denied);
+        assert_eq!(decide(&all, "carol", Read, "anything"), Allowed);
+        assert_eq!(decide(&all, "carol", Read, "orders.secret"), Denied);
         let dave = Principal::new("dave");
-        let from = |host| Asker { principal: &dave, host };
+        let from = |host| Requester { principal: &dave, host };
         let one =
             Rule { host: "10.0.0.1".into(), ..rule("x", LITERAL, "dave", Write as i8, ALLOW) };
         let rules = Rules::new(&[one].into());
-        assert_eq!(rules.verdict(from("10.0.0.2"), Write, TOPIC, "x"), Denied);
+        assert_eq!(rules.decide(from("10.0.0.2"), Write, TOPIC, "x"), Denied);
         assert!(rules.allows_any(from("10.0.0.1"), Write, TOPIC));
         assert!(!rules.allows_any(from("10.0.0.2"), Write, TOPIC));
         assert!(!rules.allows_any(from("10.0.0.1"), Read, TOPIC));
         let range =
             Rule { host: "10.0.0.0/8".into(), ..rule("x", LITERAL, "dave", Write as i8, ALLOW) };
         let (range, there) = (BTreeSet::from([range]), from("10.9.9.9"));
-        assert_eq!(Rules::new(&range).verdict(there, Write, TOPIC, "x"), Denied);
-        assert_eq!(Rules::of_cluster(&range).verdict(there, Write, TOPIC, "x"), Allowed);
+        assert_eq!(Rules::new(&range).decide(there, Write, TOPIC, "x"), Denied);
+        assert_eq!(Rules::of_cluster(&range).decide(there, Write, TOPIC, "x"), Allowed);
     }
 }

@@ -15,7 +15,7 @@ const ITERATIONS_MAX: u32 = 1 << 20;
 const HEADER: &str = "biws";
 
 /// A login that is under way.
-pub(crate) struct Proof<'a> {
+pub(crate) struct SaslClient<'a> {
     login: &'a OwnLogin,
     step: Step,
 }
@@ -31,19 +31,19 @@ enum Step {
     Over,
 }
 
-impl Proof<'_> {
+impl SaslClient<'_> {
     /// Begins a login, with the first message for the node.
-    pub(crate) fn begin(login: &OwnLogin) -> io::Result<(Proof<'_>, Vec<u8>)> {
+    pub(crate) fn begin(login: &OwnLogin) -> io::Result<(SaslClient<'_>, Vec<u8>)> {
         let OwnLogin { mechanism, user, password } = login;
         if *mechanism == Mechanism::Plain {
             let message = format!("\0{user}\0{}", password.0).into_bytes();
-            return Ok((Proof { login, step: Step::Over }, message));
+            return Ok((SaslClient { login, step: Step::Over }, message));
         }
         let nonce = BASE64_URL_SAFE_NO_PAD.encode(random::<18>()?);
         let user = user.replace('=', "=3D").replace(',', "=2C");
         let bare = format!("n={user},r={nonce}");
         let message = format!("n,,{bare}").into_bytes();
-        Ok((Proof { login, step: Step::Challenge { nonce, bare } }, message))
+        Ok((SaslClient { login, step: Step::Challenge { nonce, bare } }, message))
     }
 
     /// The answer to a message of the node. `None` if the login is done.
@@ -103,7 +103,7 @@ mod tests {
     /// Whether both sides are content when the node knows this password.
     fn is_done(mechanism: Mechanism, known: &str) -> bool {
         let login = login(mechanism);
-        let (mut proof, message) = Proof::begin(&login).unwrap();
+        let (mut proof, message) = SaslClient::begin(&login).unwrap();
         let first = First::read(&message).unwrap();
         assert_eq!(first.user, "a,b=c");
         let credential = Credential::new(mechanism, known).unwrap();
@@ -125,7 +125,7 @@ mod tests {
             assert!(is_done(mechanism, "secret") && !is_done(mechanism, "Secret"));
         }
         let login = login(Mechanism::Plain);
-        let (mut proof, message) = Proof::begin(&login).unwrap();
+        let (mut proof, message) = SaslClient::begin(&login).unwrap();
         assert_eq!((&message[..], proof.answer(b"")), (&b"\0a,b=c\0secret"[..], Ok(None)));
     }
 
@@ -133,7 +133,7 @@ mod tests {
     fn a_challenge_for_somebody_else_is_not_answered() {
         let login = login(Mechanism::ScramSha256);
         for challenge in ["", "r=x,s=c2FsdA==,i=4096", "r=", "\u{fffd}"] {
-            let (mut proof, _) = Proof::begin(&login).unwrap();
+            let (mut proof, _) = SaslClient::begin(&login).unwrap();
             assert!(proof.answer(challenge.as_bytes()).is_err(), "{challenge}");
         }
     }

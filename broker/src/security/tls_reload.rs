@@ -12,11 +12,11 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct TlsFiles {
     options: SecurityOptions,
-    held: RwLock<Held>,
+    loaded: RwLock<LoadedTls>,
 }
 
 #[derive(Debug)]
-struct Held {
+struct LoadedTls {
     /// Of the files, when they were last read.
     stamps: Vec<Stamp>,
     config: Arc<ServerConfig>,
@@ -28,28 +28,28 @@ impl TlsFiles {
     pub(super) fn open(options: &SecurityOptions) -> Result<TlsFiles, Error> {
         // First the stamps: a file that changes meanwhile is read again later.
         let stamps = stamps(options);
-        let held = RwLock::new(Held { stamps, config: tls::config(options)? });
-        Ok(TlsFiles { options: options.clone(), held })
+        let loaded = RwLock::new(LoadedTls { stamps, config: tls::config(options)? });
+        Ok(TlsFiles { options: options.clone(), loaded })
     }
 
     /// What a new connection is encrypted with.
     pub(crate) fn config(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.held.read().config)
+        Arc::clone(&self.loaded.read().config)
     }
 
     /// Reads the files if they have changed. What was read before holds while they cannot be used, such as when only the certificate has
     /// been replaced, and not its key.
-    pub(crate) fn look(&self) {
+    pub(crate) fn reload(&self) {
         let stamps = stamps(&self.options);
-        if self.held.read().stamps == stamps {
+        if self.loaded.read().stamps == stamps {
             return;
         }
         let read = tls::config(&self.options);
-        let mut held = self.held.write();
-        held.stamps = stamps;
+        let mut loaded = self.loaded.write();
+        loaded.stamps = stamps;
         match read {
             Ok(config) => {
-                held.config = config;
+                loaded.config = config;
                 tracing::info!("certificates have changed: new connections use the new ones");
             }
             Err(error) => {
@@ -84,7 +84,7 @@ mod tests {
         let files = TlsFiles::open(&options).unwrap();
         let is_new = || {
             let before = files.config();
-            files.look();
+            files.reload();
             !Arc::ptr_eq(&before, &files.config())
         };
         assert!(!is_new());

@@ -2,35 +2,35 @@
 //! of it.
 //!
 //! While it is used up, requests wait whose answers may be large, and clients that do not read lose their connections after a second
-//! (`progress.rs`). Appends, fetches and the life of groups go on.
+//! (`idle.rs`). Appends, fetches and the life of groups go on.
 
 #![forbid(unsafe_code)]
 
-use super::memory::SMALL_BYTES;
+use super::request_memory::SMALL_BYTES;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-pub(crate) struct Backlog {
+pub(crate) struct ResponseMemory {
     bytes_max: usize,
     used: AtomicUsize,
 }
 
 /// Counts the memory of an answer until it is dropped.
-pub(super) struct Load {
-    backlog: Arc<Backlog>,
+pub(super) struct ResponseReservation {
+    response_memory: Arc<ResponseMemory>,
     bytes: usize,
 }
 
-impl Backlog {
-    pub(crate) fn new(bytes_max: usize) -> Arc<Backlog> {
-        Arc::new(Backlog { bytes_max, used: AtomicUsize::new(0) })
+impl ResponseMemory {
+    pub(crate) fn new(bytes_max: usize) -> Arc<ResponseMemory> {
+        Arc::new(ResponseMemory { bytes_max, used: AtomicUsize::new(0) })
     }
 
     /// Counts an answer. Small ones are not worth it.
-    pub(super) fn add(self: &Arc<Backlog>, bytes: usize) -> Option<Load> {
+    pub(super) fn add(self: &Arc<ResponseMemory>, bytes: usize) -> Option<ResponseReservation> {
         (bytes > SMALL_BYTES).then(|| {
             self.used.fetch_add(bytes, Ordering::Relaxed);
-            Load { backlog: Arc::clone(self), bytes }
+            ResponseReservation { response_memory: Arc::clone(self), bytes }
         })
     }
 
@@ -39,15 +39,15 @@ impl Backlog {
     }
 }
 
-impl Load {
+impl ResponseReservation {
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 }
 
-impl Drop for Load {
+impl Drop for ResponseReservation {
     fn drop(&mut self) {
-        self.backlog.used.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.response_memory.used.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -57,10 +57,10 @@ mod tests {
 
     #[test]
     fn answers_count_until_they_are_dropped_and_small_ones_do_not() {
-        let backlog = Backlog::new(100_000);
-        let loads = [SMALL_BYTES, 60_000, 50_000].map(|bytes| backlog.add(bytes));
-        assert!(backlog.is_full() && loads[0].is_none());
+        let response_memory = ResponseMemory::new(100_000);
+        let loads = [SMALL_BYTES, 60_000, 50_000].map(|bytes| response_memory.add(bytes));
+        assert!(response_memory.is_full() && loads[0].is_none());
         drop(loads);
-        assert!(!backlog.is_full() && backlog.used.load(Ordering::Relaxed) == 0);
+        assert!(!response_memory.is_full() && response_memory.used.load(Ordering::Relaxed) == 0);
     }
 }

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 const SHARE_OF_BROKERS: usize = 8;
 const OF_BROKERS_MAX: usize = 1_024;
 
-pub(crate) struct Places {
+pub(crate) struct ConnectionQuotas {
     all_max: usize,
     /// The number of the listener for which only the descriptors limit all connections.
     exempt: Option<usize>,
@@ -30,16 +30,16 @@ pub(crate) struct Places {
     of_address_max: usize,
     /// Addresses with a limit of their own.
     overrides: HashMap<IpAddr, usize>,
-    taken: Mutex<Taken>,
+    counts: Mutex<ConnectionCounts>,
     /// The first of them accepts clients.
     loops: Vec<Arc<Outbox>>,
 }
 
-struct Taken {
+struct ConnectionCounts {
     all: usize,
     of_addresses: HashMap<IpAddr, usize>,
     rate: Option<Rate>,
-    of_listeners: Vec<OfListener>,
+    of_listeners: Vec<ListenerQuota>,
     /// The broker can answer clients.
     is_open: bool,
     /// Somebody waits for a place.
@@ -47,7 +47,7 @@ struct Taken {
 }
 
 /// The clients of one listener.
-struct OfListener {
+struct ListenerQuota {
     count: usize,
     max: usize,
     rate: Option<Rate>,
@@ -55,7 +55,7 @@ struct OfListener {
 
 /// Whether another client may come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Room {
+pub(super) enum Admission {
     Free,
     /// The broker is starting. The loop that accepts clients is told when it has started.
     Closed,
@@ -66,19 +66,19 @@ pub(super) enum Room {
 }
 
 /// The place of one client, which is free again when this is dropped.
-pub(crate) struct Place {
-    places: Arc<Places>,
+pub(crate) struct ConnectionPermit {
+    quotas: Arc<ConnectionQuotas>,
     address: IpAddr,
     listener: usize,
 }
 
-impl Places {
+impl ConnectionQuotas {
     /// `descriptors` is how many sockets clients may have.
     pub(crate) fn new(
         options: &Options,
         descriptors: usize,
         loops: &Loops,
-    ) -> Result<Arc<Places>, Error> {
+    ) -> Result<Arc<ConnectionQuotas>, Error> {
         let hosts = &options.connections_of_hosts_max;
         if options.connections_of_address_max == 0 && hosts.is_empty() {
             let why =
@@ -91,9 +91,9 @@ impl Places {
         let rate = |max: usize| u32::try_from(max).ok().map(|max| Rate::new(max, now));
         let of_listeners = (0..options.listeners().len()).map(|listener| {
             let limits = options.limits_of_listeners.get(&listener).copied().unwrap_or_default();
-            OfListener { count: 0, max: limits.connections_max, rate: rate(limits.rate_max) }
+            ListenerQuota { count: 0, max: limits.connections_max, rate: rate(limits.rate_max) }
         });
-        let taken = Taken {
+        let counts = ConnectionCounts {
             all: 0,
             of_addresses: HashMap::new(),
             rate: rate(options.connections_rate_max),
@@ -103,20 +103,20 @@ impl Places {
         };
         let exempt = exempt_listener(options);
         let of_brokers = exempt.map_or(0, |_| (descriptors / SHARE_OF_BROKERS).min(OF_BROKERS_MAX));
-        Ok(Arc::new(Places {
+        Ok(Arc::new(ConnectionQuotas {
             all_max: options.connections_max.min(descriptors - of_brokers),
             exempt,
             descriptors,
             of_address_max: options.connections_of_address_max,
             overrides: overrides.map_err(Error::Setting)?,
-            taken: Mutex::new(taken),
+            counts: Mutex::new(counts),
             loops: loops.outboxes.clone(),
         }))
     }
 
     /// Lets clients in. Until now they have waited: a member of a cluster would have told them that their topics do not exist.
     pub(crate) fn open(&self) {
-        self.taken().is_open = true;
+        self.counts().is_open = true;
         self.wake_acceptor();
     }
 
@@ -127,63 +127,63 @@ impl Places {
     }
 
     /// Whether another client may come by a listener.
-    pub(super) fn room(&self, listener: usize, now: Instant) -> Room {
-        let mut taken = self.taken();
-        if !taken.is_open {
-            return Room::Closed;
+    pub(super) fn admission(&self, listener: usize, now: Instant) -> Admission {
+        let mut counts = self.counts();
+        if !counts.is_open {
+            return Admission::Closed;
         }
-        let own = taken.of_listeners.get(listener);
+        let own = counts.of_listeners.get(listener);
         let is_exempt = self.exempt == Some(listener);
         let all_max = if is_exempt { self.descriptors } else { self.all_max };
-        let limits = [(taken.all, all_max), own.map_or((0, 1), |own| (own.count, own.max))];
+        let limits = [(counts.all, all_max), own.map_or((0, 1), |own| (own.count, own.max))];
         if let Some((_, max)) = limits.into_iter().find(|(count, max)| count >= max) {
-            taken.is_awaited = true;
-            return Room::Full(max);
+            counts.is_awaited = true;
+            return Admission::Full(max);
         }
         let rates =
-            [taken.rate.as_ref().filter(|_| !is_exempt), own.and_then(|own| own.rate.as_ref())];
+            [counts.rate.as_ref().filter(|_| !is_exempt), own.and_then(|own| own.rate.as_ref())];
         let wait = rates.into_iter().flatten().map(|rate| rate.wait(now)).max().unwrap_or_default();
-        if wait.is_zero() { Room::Free } else { Room::Later(wait) }
+        if wait.is_zero() { Admission::Free } else { Admission::Later(wait) }
     }
 
     /// Takes a place for a client from this address; the error is how many the address may have.
     pub(super) fn take(
-        self: &Arc<Places>,
+        self: &Arc<ConnectionQuotas>,
         listener: usize,
         address: IpAddr,
         now: Instant,
-    ) -> Result<Place, usize> {
+    ) -> Result<ConnectionPermit, usize> {
         // An IPv4 client of a listener for both has an address of IPv6.
         let address = address.to_canonical();
         let max = self.overrides.get(&address).copied().unwrap_or(self.of_address_max);
-        let mut taken = self.taken();
+        let mut counts = self.counts();
         if self.exempt != Some(listener) {
-            taken.rate.iter_mut().for_each(|rate| rate.count(now));
+            counts.rate.iter_mut().for_each(|rate| rate.count(now));
         }
-        let own = taken.of_listeners.get_mut(listener);
+        let own = counts.of_listeners.get_mut(listener);
         own.and_then(|own| own.rate.as_mut()).into_iter().for_each(|rate| rate.count(now));
-        let of_address = taken.of_addresses.get(&address).copied().unwrap_or_default();
+        let of_address = counts.of_addresses.get(&address).copied().unwrap_or_default();
         if of_address >= max {
             return Err(max);
         }
-        taken.of_addresses.insert(address, of_address + 1);
-        taken.all += 1;
-        if let Some(own) = taken.of_listeners.get_mut(listener) {
+        counts.of_addresses.insert(address, of_address + 1);
+        counts.all += 1;
+        if let Some(own) = counts.of_listeners.get_mut(listener) {
             own.count += 1;
         }
-        Ok(Place { places: Arc::clone(self), address, listener })
+        Ok(ConnectionPermit { quotas: Arc::clone(self), address, listener })
     }
 
-    fn taken(&self) -> MutexGuard<'_, Taken> {
-        self.taken.lock()
+    fn counts(&self) -> MutexGuard<'_, ConnectionCounts> {
+        self.counts.lock()
     }
 }
 
 /// The number of the inter-broker listener, if clients have another one.
 fn exempt_listener(options: &Options) -> Option<usize> {
     let (name, listeners) = (&options.membership.as_ref()?.broker_listener, options.listeners());
-    let is_meant = |(number, listener): (usize, &Listener)| {
-        options.listener_names.get(number).map_or(listener.protocol(), String::as_str) == name
+    let is_meant = |(index, listener): (usize, &Listener)| {
+        options.listener_names.get(index).map_or(listener.protocol(), String::as_str) == name
     };
     listeners.iter().enumerate().position(is_meant).filter(|_| listeners.len() > 1)
 }
@@ -198,86 +198,100 @@ fn address_of(host: &str) -> Result<IpAddr, String> {
     found.ok_or_else(|| format!("{setting}: {host} has no address"))
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut taken = self.places.taken();
-        taken.all -= 1;
-        if let Some(own) = taken.of_listeners.get_mut(self.listener) {
+        let mut counts = self.quotas.counts();
+        counts.all -= 1;
+        if let Some(own) = counts.of_listeners.get_mut(self.listener) {
             own.count -= 1;
         }
-        match taken.of_addresses.get_mut(&self.address) {
+        match counts.of_addresses.get_mut(&self.address) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => drop(taken.of_addresses.remove(&self.address)),
+            _ => drop(counts.of_addresses.remove(&self.address)),
         }
-        let is_awaited = std::mem::take(&mut taken.is_awaited);
-        drop(taken);
+        let is_awaited = std::mem::take(&mut counts.is_awaited);
+        drop(counts);
         if is_awaited {
-            self.places.wake_acceptor();
+            self.quotas.wake_acceptor();
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::Backlog;
+    use super::super::ResponseMemory;
     use super::*;
     use crate::configs::{ConnectionLimits, Membership};
 
-    fn places(set: impl FnOnce(&mut Options)) -> Result<Arc<Places>, Error> {
+    fn quotas(set: impl FnOnce(&mut Options)) -> Result<Arc<ConnectionQuotas>, Error> {
         let mut options = Options::new("");
         set(&mut options);
         opened(&options, 3)
     }
 
-    fn opened(options: &Options, descriptors: usize) -> Result<Arc<Places>, Error> {
-        let places = Places::new(options, descriptors, &Loops::new(1, &Backlog::new(0)).unwrap())?;
-        assert_eq!(places.room(0, Instant::now()), Room::Closed);
-        places.open();
-        places.loops[0].take(&mut Vec::new());
-        Ok(places)
+    fn opened(options: &Options, descriptors: usize) -> Result<Arc<ConnectionQuotas>, Error> {
+        let quotas = ConnectionQuotas::new(
+            options,
+            descriptors,
+            &Loops::new(1, &ResponseMemory::new(0)).unwrap(),
+        )?;
+        assert_eq!(quotas.admission(0, Instant::now()), Admission::Closed);
+        quotas.open();
+        quotas.loops[0].take(&mut Vec::new());
+        Ok(quotas)
     }
 
     #[test]
     fn an_address_has_its_share_and_who_leaves_makes_room() {
-        let places = places(|options| {
+        let quotas = quotas(|options| {
             options.connections_of_address_max = 1;
             options.connections_of_hosts_max = vec![("127.0.0.2".into(), 2), ("[::1]".into(), 0)];
         });
-        let places = places.unwrap();
+        let quotas = quotas.unwrap();
         let now = Instant::now();
-        let take = |address: &str| places.take(0, address.parse().unwrap(), now);
+        let take = |address: &str| quotas.take(0, address.parse().unwrap(), now);
         let first = take("127.0.0.1").ok().unwrap();
         assert_eq!(take("::ffff:127.0.0.1").err(), Some(1), "it is the same address");
         assert_eq!(take("::1").err(), Some(0));
-        let others = [take("127.0.0.2"), take("127.0.0.2")].map(|place| place.ok().unwrap());
+        let others = [take("127.0.0.2"), take("127.0.0.2")].map(|permit| permit.ok().unwrap());
         assert_eq!(take("127.0.0.2").err(), Some(2));
         let mut mail = Vec::new();
-        assert_eq!(places.room(0, now), Room::Full(3), "there are three descriptors");
+        assert_eq!(quotas.admission(0, now), Admission::Full(3), "there are three descriptors");
         drop(first);
-        places.loops[0].take(&mut mail);
-        assert!(matches!(mail[..], [Mail::Accept]) && places.room(0, now) == Room::Free);
+        quotas.loops[0].take(&mut mail);
+        assert!(matches!(mail[..], [Mail::Accept]) && quotas.admission(0, now) == Admission::Free);
         drop(others);
-        assert!(places.taken().of_addresses.is_empty() && places.taken().all == 0);
+        assert!(quotas.counts().of_addresses.is_empty() && quotas.counts().all == 0);
     }
 
     #[test]
     fn a_listener_has_limits_of_its_own_and_those_of_the_broker_hold_for_all() {
-        let places = places(|options| {
+        let quotas = quotas(|options| {
             options.more_listeners = options.listeners();
             options.connections_rate_max = 1;
             let limits = ConnectionLimits { connections_max: 1, rate_max: 0 };
             options.limits_of_listeners.insert(1, limits);
         });
-        let (places, now) = (places.unwrap(), Instant::now());
-        let take = |listener, now| places.take(listener, [127, 0, 0, 1].into(), now).ok().unwrap();
+        let (quotas, now) = (quotas.unwrap(), Instant::now());
+        let take = |listener, now| quotas.take(listener, [127, 0, 0, 1].into(), now).ok().unwrap();
         let only = take(1, now);
-        assert_eq!((places.room(0, now), places.room(1, now)), (Room::Free, Room::Full(1)));
+        assert_eq!(
+            (quotas.admission(0, now), quotas.admission(1, now)),
+            (Admission::Free, Admission::Full(1))
+        );
         drop(only);
         let second = Duration::from_secs(1);
-        assert_eq!((places.room(0, now), places.room(1, now)), (Room::Free, Room::Later(second)));
-        assert_eq!(places.room(1, now + second), Room::Free);
+        assert_eq!(
+            (quotas.admission(0, now), quotas.admission(1, now)),
+            (Admission::Free, Admission::Later(second))
+        );
+        assert_eq!(quotas.admission(1, now + second), Admission::Free);
         (0..9).for_each(|_| drop(take(0, now)));
-        assert_eq!(places.room(0, now), Room::Later(second), "all ten of ten seconds have come");
+        assert_eq!(
+            quotas.admission(0, now),
+            Admission::Later(second),
+            "all ten of ten seconds have come"
+        );
     }
 
     #[test]
@@ -290,21 +304,23 @@ mod tests {
             let broker_listener = "INNER".into();
             options.membership = Some(Membership { broker_listener, ..Membership::default() });
             (options.connections_max, options.connections_rate_max) = (connections_max, rate_max);
-            let (places, now) = (opened(&options, 16).unwrap(), Instant::now());
-            let fill = |listener| -> Vec<Place> {
-                let take = || places.take(listener, [127, 0, 0, 1].into(), now).ok();
-                std::iter::from_fn(|| (places.room(listener, now) == Room::Free).then(take)?)
-                    .collect()
+            let (quotas, now) = (opened(&options, 16).unwrap(), Instant::now());
+            let fill = |listener| -> Vec<ConnectionPermit> {
+                let take = || quotas.take(listener, [127, 0, 0, 1].into(), now).ok();
+                std::iter::from_fn(|| {
+                    (quotas.admission(listener, now) == Admission::Free).then(take)?
+                })
+                .collect()
             };
-            let taken = [fill(0), fill(1)];
-            assert_eq!(taken.each_ref().map(Vec::len), [clients, 16 - clients]);
+            let counts = [fill(0), fill(1)];
+            assert_eq!(counts.each_ref().map(Vec::len), [clients, 16 - clients]);
         }
     }
 
     #[test]
     fn limits_that_let_nobody_in_and_unknown_hosts_are_refused() {
-        assert!(places(|options| options.connections_of_address_max = 0).is_err());
+        assert!(quotas(|options| options.connections_of_address_max = 0).is_err());
         let hosts = vec![("not a host".to_owned(), 1)];
-        assert!(places(|options| options.connections_of_hosts_max = hosts).is_err());
+        assert!(quotas(|options| options.connections_of_hosts_max = hosts).is_err());
     }
 }

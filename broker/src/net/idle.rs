@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 /// After this time without progress a client has stopped, if others wait for its memory.
 const STALLED: Duration = Duration::from_secs(1);
 /// Kafka's clients give up a request after this time (`request.timeout.ms`). One that would take longer is of no use to them.
-const REQUEST_TIME: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What looks have seen of one connection.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct IdleTracker {
     /// Something has happened since the last look.
     is_active: bool,
     quiet_since: Option<Instant>,
@@ -23,7 +23,7 @@ pub(super) struct Progress {
     pace: Option<(Instant, u64)>,
 }
 
-impl Progress {
+impl IdleTracker {
     /// Something happens.
     pub(super) fn note(&mut self) {
         self.is_active = true;
@@ -56,7 +56,7 @@ impl Progress {
         }
         self.pace = Some((now, moved_bytes));
         let moved = u128::from(moved_bytes - moved_before);
-        moved * REQUEST_TIME.as_millis() < held_bytes as u128 * time.as_millis()
+        moved * REQUEST_TIMEOUT.as_millis() < held_bytes as u128 * time.as_millis()
     }
 
     /// Nobody waits for memory.
@@ -72,8 +72,8 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_connection_is_quiet_since_the_look_that_saw_its_last_sign_of_life() {
-        let (mut progress, start) = (Progress::default(), Instant::now());
+    fn a_connection_is_quiet_since_the_check_that_saw_its_last_sign_of_life() {
+        let (mut progress, start) = (IdleTracker::default(), Instant::now());
         assert_eq!(progress.quiet_for(start), Duration::ZERO);
         assert_eq!(progress.quiet_for(start + SECOND), SECOND);
         progress.note();
@@ -85,16 +85,16 @@ mod tests {
     fn who_stops_or_trickles_has_stalled_and_who_goes_on_has_not() {
         let start = Instant::now();
         for (bytes_a_second, has_stalled) in [(0, true), (1, true), (100_000, false)] {
-            let mut progress = Progress::default();
-            let mut look = |quarters: u32| {
+            let mut progress = IdleTracker::default();
+            let mut check_idle = |quarters: u32| {
                 let moved = bytes_a_second * u64::from(quarters) / 4;
                 progress.has_stalled(start + SECOND / 4 * quarters, 1 << 20, moved)
             };
-            assert!(!(0..4).any(&mut look), "nobody is given up at once");
-            assert_eq!(look(4), has_stalled, "{bytes_a_second} bytes a second");
-            assert!(!look(5) && look(8) == has_stalled);
+            assert!(!(0..4).any(&mut check_idle), "nobody is given up at once");
+            assert_eq!(check_idle(4), has_stalled, "{bytes_a_second} bytes a second");
+            assert!(!check_idle(5) && check_idle(8) == has_stalled);
         }
-        let mut progress = Progress::default();
+        let mut progress = IdleTracker::default();
         assert!(!(0..9).any(|second| progress.has_stalled(start + second * SECOND, 0, 0)));
     }
 }
