@@ -1,4 +1,4 @@
-//! Accepts clients, as many as there are places for, and hands them to all event loops in turn.
+//! Accepts connections within the connection quotas, and assigns them to the event loops round-robin. Kafka's class for this is `Acceptor`.
 
 #![forbid(unsafe_code)]
 
@@ -13,11 +13,11 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The broker accepts clients again after this time when the system had no descriptor or no memory for one.
+/// The backoff after `accept` failed for lack of descriptors or memory.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(super) struct Acceptor {
-    /// The number of the listeners' events in the epoll.
+    /// The epoll token of the listening sockets.
     event: u64,
     listeners: Vec<ListenerSocket>,
     quotas: Arc<ConnectionQuotas>,
@@ -38,7 +38,7 @@ struct ListenerSocket {
 enum Accepted {
     /// No further client waits.
     All,
-    /// There is no free place. The loop gets [`Mail::Accept`] when there is one.
+    /// The connection limit is reached. The loop gets [`Mail::Accept`] when a connection closes.
     Full,
     /// The other clients have to wait for this time.
     Later(Duration),
@@ -75,13 +75,13 @@ impl Acceptor {
                 let flags = if watch { EventFlags::IN } else { EventFlags::empty() };
                 let event = EventData::new_u64(self.event);
                 if let Err(error) = epoll::modify(epoll, &listener.socket, event, flags) {
-                    tracing::error!(%error, "cannot watch a socket that listens");
+                    tracing::error!(%error, "cannot add a listening socket to epoll");
                 }
                 listener.is_watched = watch;
             }
         }
         let now = Instant::now();
-        // Only one look is planned at a time, however often this function is called meanwhile.
+        // Only one retry is scheduled at a time, however often this function is called meanwhile.
         if self.next.is_some_and(|next| next > now) {
             return None;
         }
@@ -99,7 +99,7 @@ impl Acceptor {
                 Admission::Free => {}
                 Admission::Closed => return Accepted::Full,
                 Admission::Full(max) => {
-                    tracing::warn!(max, listener = %endpoint.address, "no more clients can connect until others leave");
+                    tracing::warn!(max, listener = %endpoint.address, "the connection limit is reached: new connections wait until others close");
                     return Accepted::Full;
                 }
                 Admission::Later(time) => return Accepted::Later(time),
@@ -126,7 +126,7 @@ impl Acceptor {
                 }
                 Err(max) => {
                     let address = address.ip();
-                    tracing::info!(%address, max, "an address has as many connections as it may have");
+                    tracing::info!(%address, max, "connection rejected: the address has reached max.connections.per.ip");
                 }
             }
         }

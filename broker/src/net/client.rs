@@ -1,4 +1,4 @@
-//! The client of a connection.
+//! What request handlers know about a connection: its address, listener, login and sessions. Kafka has this in `RequestContext`.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! One connection. Its requests are answered in their order. Appends that follow each other are under way at the same time.
+//! One client connection. Responses leave in the order of the requests, and consecutive Produce requests are pipelined. Kafka's class for
+//! this is `KafkaChannel`, which has only one request in flight.
 
 #![forbid(unsafe_code)]
 
@@ -14,7 +15,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A connection has at most this number of requests under way.
+/// A connection has at most this number of requests in flight.
 const IN_FLIGHT_MAX: usize = 64;
 /// A connection is read this often before the other connections get their turn.
 const READS: usize = 16;
@@ -29,7 +30,7 @@ pub(super) struct Connection<H: Handler> {
     /// The client has sent its last byte.
     is_ending: bool,
     is_writable: bool,
-    /// One slot for each request under way, in order.
+    /// One slot for each request in flight, in order.
     answers: VecDeque<Slot>,
     /// How many of them are appends without an answer.
     appends: usize,
@@ -44,15 +45,15 @@ pub(super) struct Connection<H: Handler> {
     /// The connection is in a queue of connections that wait for memory.
     awaits_memory: bool,
     progress: IdleTracker,
-    /// The place must be free only after the socket is closed, so this field stands below the stream.
+    /// The permit must be released only after the socket is closed, so this field is declared after the stream.
     _permit: ConnectionPermit,
 }
 
 enum Slot {
-    /// An append is under way. Its bytes count their memory themselves.
+    /// An append is in flight. Its bytes count their memory themselves.
     Append,
-    /// Another request is under way. Its memory counts until it is answered. If it may wait long, the count ends with the connection too, so
-    /// that a client that has left keeps no other one waiting.
+    /// Another request is in flight. Its memory counts until it is answered. If it may wait long, the count ends with the connection too,
+    /// so that a client that has left keeps no other one waiting.
     Request {
         _memory: Option<Share>,
     },
@@ -78,7 +79,7 @@ pub(super) enum CloseReason {
     Stalled,
 }
 
-/// When the event loop has to look at a connection again.
+/// When the event loop has to serve a connection again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Next {
     /// When epoll reports something.
@@ -120,7 +121,7 @@ impl<H: Handler> Connection<H> {
         }
     }
 
-    /// Takes over what epoll reported.
+    /// Records what epoll reported.
     pub(super) fn is_ready(&mut self, to_read: bool, to_write: bool, is_ending: bool) {
         self.is_readable |= to_read;
         self.is_ending |= is_ending;
@@ -185,7 +186,7 @@ impl<H: Handler> Connection<H> {
         &self.client.host
     }
 
-    /// How many appends are under way.
+    /// How many appends are in flight.
     pub(super) fn appends(&self) -> usize {
         self.appends
     }
@@ -325,7 +326,9 @@ impl<H: Handler> Connection<H> {
     fn ended(&self, error: &io::Error) -> Next {
         match error.kind() {
             io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {}
-            _ => tracing::warn!(%error, client = %self.client.host, "a connection ended"),
+            _ => {
+                tracing::warn!(%error, client = %self.client.host, "closing the connection after an error")
+            }
         }
         Next::Closed
     }

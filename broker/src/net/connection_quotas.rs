@@ -1,7 +1,7 @@
-//! How many clients may be connected, and how often they may connect: Kafka's `max.connections`, `max.connection.creation.rate` and
-//! `max.connections.per.ip`, and what descriptors there are.
+//! Connection quotas: `max.connections`, `max.connections.per.ip`, `max.connection.creation.rate`, and the limit of file descriptors.
+//! Kafka's class for this is `ConnectionQuotas`.
 //!
-//! While all places are taken, new clients wait in the queue of the socket that listens. An address that has its share is refused.
+//! At the connection limit, new clients wait in the listen backlog. An address that has reached its own limit is rejected.
 //!
 //! If a member of a cluster has several listeners, the broker's limits of connections and of their rate do not hold for the inter-broker listener,
 //! as in Kafka (`ConnectionQuotas`). Otherwise clients could lock out followers and the markers of transactions.
@@ -24,14 +24,14 @@ const OF_BROKERS_MAX: usize = 1_024;
 
 pub(crate) struct ConnectionQuotas {
     all_max: usize,
-    /// The number of the listener for which only the descriptors limit all connections.
+    /// The index of the listener whose connections are limited only by the descriptors.
     exempt: Option<usize>,
     descriptors: usize,
     of_address_max: usize,
     /// Addresses with a limit of their own.
     overrides: HashMap<IpAddr, usize>,
     counts: Mutex<ConnectionCounts>,
-    /// The first of them accepts clients.
+    /// The event loops. The first of them accepts connections.
     loops: Vec<Arc<Outbox>>,
 }
 
@@ -42,7 +42,7 @@ struct ConnectionCounts {
     of_listeners: Vec<ListenerQuota>,
     /// The broker can answer clients.
     is_open: bool,
-    /// Somebody waits for a place.
+    /// The acceptor waits for a connection to close.
     is_awaited: bool,
 }
 
@@ -53,19 +53,19 @@ struct ListenerQuota {
     rate: Option<Rate>,
 }
 
-/// Whether another client may come.
+/// Whether another connection may be accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Admission {
     Free,
     /// The broker is starting. The loop that accepts clients is told when it has started.
     Closed,
-    /// So many are there, and no more may be. The loop that accepts clients is told when one has left.
+    /// This limit is reached. The acceptor is woken when a connection closes.
     Full(usize),
-    /// After this time: too many have come.
+    /// The connection rate is exceeded, so the acceptor waits for this time.
     Later(Duration),
 }
 
-/// The place of one client, which is free again when this is dropped.
+/// Counts one connection against the quotas until it is dropped.
 pub(crate) struct ConnectionPermit {
     quotas: Arc<ConnectionQuotas>,
     address: IpAddr,
@@ -126,7 +126,7 @@ impl ConnectionQuotas {
         }
     }
 
-    /// Whether another client may come by a listener.
+    /// Whether a listener may accept another connection.
     pub(super) fn admission(&self, listener: usize, now: Instant) -> Admission {
         let mut counts = self.counts();
         if !counts.is_open {
@@ -146,7 +146,7 @@ impl ConnectionQuotas {
         if wait.is_zero() { Admission::Free } else { Admission::Later(wait) }
     }
 
-    /// Takes a place for a client from this address; the error is how many the address may have.
+    /// Counts a connection from this address. The error is the limit that the address has reached.
     pub(super) fn take(
         self: &Arc<ConnectionQuotas>,
         listener: usize,
@@ -179,7 +179,7 @@ impl ConnectionQuotas {
     }
 }
 
-/// The number of the inter-broker listener, if clients have another one.
+/// The index of the inter-broker listener, if clients have another one.
 fn exempt_listener(options: &Options) -> Option<usize> {
     let (name, listeners) = (&options.membership.as_ref()?.broker_listener, options.listeners());
     let is_meant = |(index, listener): (usize, &Listener)| {

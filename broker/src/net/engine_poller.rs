@@ -1,5 +1,5 @@
-//! Which event loop wakes when the engine has something to do, such as when the disk is done: one of them, since each that wakes
-//! costs a change of threads. It is one whose clients wait for appends, so the answer needs no second thread.
+//! Chooses the one event loop that polls the engine's descriptor, since every loop that wakes costs a context switch. It is a loop whose
+//! clients wait for appends, so that the response needs no second thread. Kafka has no counterpart.
 
 #![forbid(unsafe_code)]
 
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub(super) struct EnginePoller {
     holder: AtomicUsize,
-    /// Appends under way, of the clients of each loop.
+    /// The appends in flight of each event loop.
     appends: Vec<AtomicUsize>,
 }
 
@@ -19,14 +19,14 @@ impl EnginePoller {
         }
     }
 
-    /// Appends of a loop's clients that are under way now.
+    /// Sets how many appends of an event loop are in flight.
     pub(super) fn set_appends(&self, index: usize, count: usize) {
         if let Some(appends) = self.appends.get(index) {
             appends.store(count, Ordering::Relaxed);
         }
     }
 
-    /// Whether a loop is to watch the engine. It takes the duty only after that, by [`EnginePoller::hold`]: at any time somebody watches.
+    /// Whether a loop should poll the engine. It calls [`EnginePoller::hold`] only after it has begun to, so some loop polls at all times.
     pub(super) fn is_for(&self, index: usize) -> bool {
         let has_appends = |index: usize| {
             self.appends.get(index).is_some_and(|appends| appends.load(Ordering::Relaxed) > 0)

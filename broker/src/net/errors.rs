@@ -1,4 +1,5 @@
-//! Which errors a response has: each API has its own place for them.
+//! Finds the error codes in a response, for the metrics. Each API has them in other fields. In Kafka this is
+//! `AbstractResponse.errorCounts`.
 
 #![forbid(unsafe_code)]
 

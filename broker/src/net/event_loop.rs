@@ -1,4 +1,5 @@
-//! The event loop of one thread. It serves connections and runs the engine's shards.
+//! The event loop of one network thread. It serves connections and runs the engine's shards. Kafka's class for the first of these is
+//! `Processor`.
 
 #![forbid(unsafe_code)]
 
@@ -21,7 +22,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The sources of events. Connections have numbers from [`FIRST`] on.
+/// The epoll tokens. The ids of connections begin at [`FIRST`].
 const ENGINE: u64 = 0;
 const OUTBOX: u64 = 1;
 const LISTENER: u64 = 2;
@@ -61,7 +62,7 @@ pub(crate) struct Shared<H> {
 }
 
 pub(crate) struct EventLoop<H: Handler> {
-    /// The number of this loop.
+    /// The index of this loop.
     index: usize,
     shared: Arc<Shared<H>>,
     outbox: Arc<Outbox>,
@@ -71,7 +72,7 @@ pub(crate) struct EventLoop<H: Handler> {
     /// The epoll wakes this loop when the engine has something to do.
     watches_engine: bool,
     connections: HashMap<u64, Connection<H>>,
-    /// How many appends of all its connections are under way.
+    /// How many appends of all its connections are in flight.
     appends: usize,
     next: u64,
     /// Connections that have something to do.
@@ -83,7 +84,7 @@ pub(crate) struct EventLoop<H: Handler> {
     /// This loop has told the others that some of its connections wait.
     awaits_memory: bool,
     next_idle_check: Instant,
-    /// The number of the engine's first event that this loop has not looked at.
+    /// The sequence number of the first engine event that this loop has not read.
     next_event: u64,
     scratch: Vec<u8>,
 }
@@ -212,11 +213,11 @@ impl<H: Handler> EventLoop<H> {
                 expired.push(*id);
                 match why {
                     CloseReason::Idle => {
-                        tracing::debug!(client = connection.host(), "a connection was idle")
+                        tracing::debug!(client = connection.host(), "closing an idle connection")
                     }
                     CloseReason::Stalled => tracing::warn!(
                         client = connection.host(),
-                        "a client stopped in the middle of a request or a response, and others need its memory"
+                        "closing a stalled connection: it stopped in the middle of a request or a response, and others need its memory"
                     ),
                 }
             }
@@ -239,7 +240,7 @@ impl<H: Handler> EventLoop<H> {
         }
     }
 
-    /// Watches the engine, or leaves that to another loop.
+    /// Polls the engine, or leaves that to another loop.
     fn elect_poller(&mut self) -> io::Result<()> {
         let poller = &self.shared.loops.poller;
         poller.set_appends(self.index, self.appends);
@@ -324,7 +325,7 @@ impl<H: Handler> EventLoop<H> {
     ) -> io::Result<()> {
         socket.set_nonblocking(true)?;
         socket.set_nodelay(true)?;
-        // By this the system notices clients that have disappeared while they wait for the broker.
+        // With TCP keepalive the system notices clients that have disappeared while they wait for the broker.
         sockopt::set_socket_keepalive(&socket, true)?;
         let client = Arc::new(Client::new(socket.peer_addr()?, endpoint));
         let id = self.next;
@@ -347,7 +348,7 @@ impl<H: Handler> EventLoop<H> {
         let (client, outbox) = (Arc::clone(client), Arc::clone(&self.outbox));
         self.shared.timers.run_in(LOGIN_TIMEOUT, move || {
             if client.login.user().is_none() && !client.is_gone() {
-                tracing::warn!(client = %client.host, "a client did not log in for a minute");
+                tracing::warn!(client = %client.host, "closing the connection: authentication timed out after 60 s");
                 outbox.post(Mail::HangUp { connection: id });
             }
         });

@@ -1,4 +1,4 @@
-//! The part of the broker that answers requests, as sockets see it.
+//! The interface between the network layer and the request handlers. Kafka's is `ApiRequestHandler`.
 
 #![forbid(unsafe_code)]
 
@@ -11,10 +11,10 @@ pub(crate) trait Handler: Send + Sync + 'static {
     /// What the handler remembers of a client from one request to the next.
     type Sessions: Default + Send + Sync + 'static;
 
-    /// Whether a request appends records. A client may have several such requests under way.
+    /// Whether a request appends records. A client may have several such requests in flight.
     fn is_append(request: &[u8]) -> bool;
 
-    /// Whether the answer to a request grows with what the broker has.
+    /// Whether the size of the response grows with the broker's state, as that of Metadata does.
     fn answers_much(request: &[u8]) -> bool;
 
     /// Whether a request may wait for as long as its client has asked, for records or for other clients.

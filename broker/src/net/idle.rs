@@ -1,8 +1,7 @@
-//! Tells clients that go on from those that do not: connections that nobody uses end after a while, and so do those whose client
-//! stops in the middle of something while others wait for its memory.
+//! Detects idle and stalled connections. An idle one is closed after `connections.max.idle.ms`, as in Kafka's `Selector`. A stalled one,
+//! whose client stops within a request or a response, is closed when others wait for its memory.
 //!
-//! An event loop looks at its connections now and then, and only these looks read a clock. In between a connection notes that
-//! something has happened.
+//! An event loop checks its connections periodically, and only these checks read the clock. In between, a connection only sets a flag.
 
 #![forbid(unsafe_code)]
 
@@ -13,23 +12,23 @@ const STALLED: Duration = Duration::from_secs(1);
 /// Kafka's clients give up a request after this time (`request.timeout.ms`). One that would take longer is of no use to them.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What looks have seen of one connection.
+/// The activity of one connection, as the periodic checks have seen it.
 #[derive(Default)]
 pub(super) struct IdleTracker {
-    /// Something has happened since the last look.
+    /// The connection was active since the last check.
     is_active: bool,
     quiet_since: Option<Instant>,
-    /// While others wait for memory: a moment, and how many bytes had come and gone by then.
+    /// While others wait for memory: a time, and how many bytes had been received and sent by then.
     pace: Option<(Instant, u64)>,
 }
 
 impl IdleTracker {
-    /// Something happens.
+    /// Records activity.
     pub(super) fn note(&mut self) {
         self.is_active = true;
     }
 
-    /// For how long nothing has happened.
+    /// For how long the connection has been idle.
     pub(super) fn quiet_for(&mut self, now: Instant) -> Duration {
         if std::mem::take(&mut self.is_active) {
             self.quiet_since = None;

@@ -1,4 +1,5 @@
-//! Cuts what a socket gives into requests. A connection between two requests needs no memory.
+//! Splits the bytes of a socket into size-delimited requests. Between two requests a connection holds no buffer. Kafka's class for this is
+//! `NetworkReceive`.
 
 #![forbid(unsafe_code)]
 
@@ -41,7 +42,7 @@ pub(super) struct ReadLimits<'a> {
     pub(super) memory: &'a Arc<Memory>,
     /// The largest request.
     pub(super) size_max: usize,
-    /// No request of the connection is under way.
+    /// No request of the connection is in flight.
     pub(super) is_alone: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The event loops of a server, as other threads know them.
+//! The handles by which other threads reach the event loops of a server. Kafka's `SocketServer` holds its network threads in the same way.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Sockets: one event loop for each core, which also runs the engine's shards.
+//! The network layer: one event loop for each core, which also runs the engine's shards. Kafka's class for this is `SocketServer`.
 //!
 //! ```text
 //! socket ─▶ Input ─▶ frames ─▶ Handler ─▶ Responder ─▶ Outbox ─▶ Connection ─▶ socket
@@ -6,7 +6,7 @@
 //!                               └─▶ whoever answers ─────┘   later, from any thread
 //! ```
 //!
-//! Nothing here knows Kafka's APIs, nor what the broker has: the handler does.
+//! This module knows neither Kafka's APIs nor the broker's state: only the handler does.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! Messages from other threads to an event loop. They wake the loop only if it sleeps.
+//! The queue of messages from other threads to an event loop. They wake the loop only if it sleeps. In Kafka this is the response queue of
+//! a `Processor`.
 
 #![forbid(unsafe_code)]
 
@@ -20,9 +21,9 @@ pub(crate) enum Mail {
     Responder { connection: u64, sequence: u64, response: Option<Response> },
     /// Ends a connection, since one of its requests cannot be answered.
     HangUp { connection: u64 },
-    /// Makes the next requests of a client wait for this time, since it was too fast.
+    /// Throttles a client that has exceeded its quota: its next requests wait for this time.
     Pause { connection: u64, time: Duration },
-    /// The client has waited long enough.
+    /// The throttle time is over.
     Resume { connection: u64 },
     /// Work that runs on the loop's thread.
     Task(Box<dyn FnOnce() + Send>),
@@ -98,7 +99,8 @@ impl Outbox {
 
     /// Notes that the loop is about to sleep. False if it must not sleep, since there is mail.
     pub(super) fn may_sleep(&self) -> bool {
-        // The flag is set before the look at the mail. A thread that posts does both in the opposite order, so one of the two sees the other.
+        // The flag is set before the mail is checked. A thread that posts does both in the opposite order, so one of the two sees the
+        // other.
         self.sleeps.store(true, Ordering::SeqCst);
         let is_empty = self.lock().as_ref().is_none_or(Vec::is_empty);
         if !is_empty {

@@ -1,16 +1,16 @@
-//! How often clients may connect, as with Kafka: so many in a second, on average over ten seconds.
+//! Limits the connection creation rate: so many connections a second, on average over ten seconds. Kafka does this in `ConnectionQuotas`.
 
 #![forbid(unsafe_code)]
 
 use std::time::{Duration, Instant};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// So many seconds may be used up at once.
+/// The burst, in seconds of the rate.
 const AHEAD: u32 = 10;
 
-/// Each client that connects uses up some time.
+/// A token bucket that is kept as a time: each connection uses up an interval.
 pub(super) struct Rate {
-    /// What one client uses up.
+    /// The interval that one connection uses up.
     each: Duration,
     ahead: Duration,
     used_until: Instant,

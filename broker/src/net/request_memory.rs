@@ -1,5 +1,5 @@
-//! Memory of requests: bounded together, taken as their bytes come, and used again, since memory that is touched for the
-//! first time is slow.
+//! The buffer pool for requests. It has one bound for all connections, grants memory as the bytes arrive, and reuses buffers, since the
+//! first touch of a page is slow. Kafka's class for this is `SimpleMemoryPool`.
 //!
 //! ```text
 //! nothing is used ──────────────── half is used ──────────────── all is used ─ ─ ─ ─ ▶
@@ -30,14 +30,14 @@ const GROWN_IN_PLACE_BYTES: usize = 4 << 20;
 pub(crate) struct Memory {
     bytes_max: usize,
     used: AtomicUsize,
-    /// A request has more than there is.
+    /// One request exceeds the bound.
     is_exceeded: AtomicBool,
     /// Event loops with clients that wait for memory.
     waiting: AtomicUsize,
     kept: Mutex<BufferPool>,
 }
 
-/// Memory of requests that are done, the oldest first.
+/// The free buffers, the oldest first.
 #[derive(Default)]
 struct BufferPool {
     buffers: VecDeque<Vec<u8>>,
@@ -48,7 +48,7 @@ struct BufferPool {
 pub(super) struct Share {
     memory: Arc<Memory>,
     bytes: usize,
-    /// Its request may have more than there is.
+    /// Its request may exceed the bound.
     may_exceed: bool,
 }
 
@@ -71,7 +71,7 @@ impl Memory {
         })
     }
 
-    /// For a request that begins. It is empty.
+    /// An empty buffer for a new request.
     pub(super) fn buffer(self: &Arc<Memory>) -> Buffer {
         Buffer { bytes: Vec::new(), length: 0, share: self.share(0) }
     }

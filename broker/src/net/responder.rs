@@ -1,4 +1,4 @@
-//! The answer to a request. Any thread can send it.
+//! Sends the response to one request, from any thread. In Kafka this is `RequestChannel.sendResponse`.
 
 #![forbid(unsafe_code)]
 
@@ -10,7 +10,8 @@ use loglane_protocol::messages::ApiKey;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A request that needs one answer. If it is dropped without an answer, the connection ends, since the client would wait for ever.
+/// The right to send the one response to a request. If it is dropped unused, the connection is closed, since the client would wait for
+/// ever.
 pub(crate) struct Responder {
     outbox: Arc<Outbox>,
     connection: u64,
@@ -42,7 +43,7 @@ impl Responder {
         }
     }
 
-    /// Takes over what the request's header says.
+    /// Copies the API key, the correlation id and the version from the request's header.
     pub(crate) fn to(mut self, api: i16, correlation_id: i32, version: i16) -> Responder {
         (self.api, self.correlation_id, self.version) = (api, correlation_id, version);
         self.came = (api == ApiKey::Produce as i16).then(Instant::now);
@@ -54,7 +55,7 @@ impl Responder {
         self.version
     }
 
-    /// Makes the next requests of the connection wait for this time.
+    /// Throttles the connection: its next requests wait for this time.
     pub(crate) fn pause(&self, time: Duration) {
         if !time.is_zero() {
             self.outbox.post(Mail::Pause { connection: self.connection, time });

@@ -1,4 +1,5 @@
-//! A response on its way to the socket: bytes, with leases between them that go out by sendfile.
+//! A response on its way to the socket: encoded bytes, and between them leases of records that go out by sendfile. Kafka's class for this
+//! is `MultiRecordsSend`.
 
 #![forbid(unsafe_code)]
 
@@ -13,7 +14,7 @@ use std::net::TcpStream;
 
 /// Records up to this size are copied into the response: one call sends all of it.
 const COPIED_BYTES: u64 = 32 << 10;
-/// Behind so many bytes no more records are copied: clients that read slowly would fill the memory.
+/// No more records are copied once the response has this size, since slow clients would fill the memory.
 const COPIED_BYTES_MAX: usize = 1 << 20;
 /// Most bytes that one call of sendfile is asked for, so that other connections get their turn.
 const SENT_BYTES: u64 = 1 << 20;
@@ -78,7 +79,7 @@ impl Response {
         Ok(())
     }
 
-    /// Its bytes, the four of its size among them.
+    /// The length of the response, with its size field.
     pub(super) fn len(&self) -> u64 {
         let records: u64 = self.leases.iter().map(|(_, lease)| lease.bytes()).sum();
         self.bytes.len() as u64 + records
@@ -129,7 +130,9 @@ impl Response {
                 if self.sent_of_lease == lease.bytes() {
                     (self.next, self.sent_of_lease) = (self.next + 1, 0);
                 } else if counts == 0 {
-                    return Err(io::Error::other("records are shorter than was said"));
+                    return Err(io::Error::other(
+                        "the records are shorter than the size in the response",
+                    ));
                 }
             } else {
                 return Ok(true);

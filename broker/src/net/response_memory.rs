@@ -1,8 +1,8 @@
-//! Memory of answers that clients have not taken yet: bounded for all of them together. Records that go out from their files are none
-//! of it.
+//! Bounds the memory of all responses that clients have not read yet. Records that go out by sendfile do not count. Kafka has no such
+//! bound.
 //!
-//! While it is used up, requests wait whose answers may be large, and clients that do not read lose their connections after a second
-//! (`idle.rs`). Appends, fetches and the life of groups go on.
+//! At the bound, requests whose responses may be large wait, and the connection of a client that does not read is closed after a second
+//! (`idle.rs`). Produce, Fetch and the requests of group members go on.
 
 #![forbid(unsafe_code)]
 

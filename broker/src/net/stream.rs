@@ -1,4 +1,4 @@
-//! The bytes of a connection: as they are, or encrypted.
+//! The byte stream of a connection, in plaintext or with TLS. Kafka's classes for this are `TransportLayer` and `SslTransportLayer`.
 
 #![forbid(unsafe_code)]
 
@@ -39,7 +39,7 @@ impl Stream {
         tls.session.peer_certificates()?.first().map(AsRef::as_ref)
     }
 
-    /// Whether both sides have agreed on keys, where there are any.
+    /// Whether the TLS handshake is complete. It is true for plaintext.
     pub(super) fn is_agreed(&self) -> bool {
         !matches!(self, Stream::Tls(tls) if tls.session.is_handshaking())
     }
@@ -83,7 +83,7 @@ impl Tls {
                     continue;
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                // Many clients close without a word.
+                // Many clients close without a `close_notify` alert.
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => break,
                 Err(error) => return Err(error),
             }
@@ -115,7 +115,7 @@ impl Tls {
 
 impl Drop for Tls {
     fn drop(&mut self) {
-        // Without it a client could take an end for a cut.
+        // Without `close_notify` a client could not tell the end from a truncation.
         self.session.send_close_notify();
         let _ = self.flush();
     }

@@ -1,4 +1,4 @@
-//! The numbers that an event loop counts for the monitor. This costs a few additions for each request.
+//! The request metrics of an event loop, which cost a few additions for each request. Kafka's class for this is `RequestMetrics`.
 
 #![forbid(unsafe_code)]
 
@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// All of Kafka's numbers of APIs are below this one.
+/// All of Kafka's API keys are below this number.
 const APIS: usize = 128;
-/// Appends are counted by the time that they took, up to these numbers of µs. A further count has those that took longer.
+/// The upper bounds of the histogram of append latency, in µs. A further bucket counts slower appends.
 const BOUNDS_US: [u64; 15] = [
     100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     2_500_000, 10_000_000,

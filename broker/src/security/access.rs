@@ -1,4 +1,5 @@
-//! What a client may do. Each handler asks here, in one line, and gets Kafka's error if the answer is no.
+//! Authorizes requests. Each handler asks here, in one line, and gets Kafka's error if the operation is denied. Kafka's classes for this
+//! are `AuthHelper` and `StandardAuthorizer`.
 
 #![forbid(unsafe_code)]
 
@@ -16,13 +17,13 @@ const FILE: &str = "loglane-acls.json";
 /// Kafka's name for the one resource of its type.
 pub(crate) const CLUSTER_NAME: &str = "kafka-cluster";
 
-/// The rules of a data directory, and whom they do not hold for.
+/// The ACLs of a data directory, and the super users, to whom they do not apply.
 pub(crate) struct Authorizer {
     store: Store<BTreeSet<Rule>>,
     rules: RwLock<Arc<Rules>>,
     /// As `User:admin`.
     super_users: BTreeSet<String>,
-    /// What is allowed that no rule is about.
+    /// Whether a resource without any ACL is open to all (`allow.everyone.if.no.acl.found`).
     allows_unknown: bool,
 }
 
@@ -33,7 +34,7 @@ pub(crate) struct Access {
     limits: Option<Limits>,
 }
 
-/// The rules, and whom they are asked about.
+/// The ACLs, and the principal and host to check against them.
 #[derive(Clone)]
 struct Limits {
     authorizer: Arc<Authorizer>,
@@ -133,7 +134,7 @@ impl Access {
         }
     }
 
-    /// Who may make topics at all may make this one.
+    /// A principal with Create on the cluster may create any topic.
     pub(crate) fn create_topic(&self, name: &str) -> Result<(), Code> {
         self.cluster(Operation::Create).or_else(|_| self.topic(Operation::Create, name))
     }
@@ -143,7 +144,7 @@ impl Access {
         self.limits.is_some()
     }
 
-    /// What is allowed of these operations: bits with Kafka's numbers, which clients ask for.
+    /// The authorized operations among these, as the bit field of Kafka's responses.
     pub(crate) fn allowed_of(
         &self,
         bits: i32,
@@ -173,7 +174,7 @@ impl Access {
             };
         if !is_allowed {
             let (principal, host) = (requester.principal.text(), requester.host);
-            tracing::debug!(principal, host, ?operation, ?code, name, "not allowed");
+            tracing::debug!(principal, host, ?operation, ?code, name, "authorization denied");
         }
         is_allowed.then_some(()).ok_or(code)
     }

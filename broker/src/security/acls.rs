@@ -1,4 +1,4 @@
-//! Rules of who may do what (ACLs), and what follows from them. A rule that denies wins over all that allow.
+//! Access control lists (ACLs) and their evaluation. A Deny wins over every Allow. Kafka's class for this is `StandardAuthorizerData`.
 
 #![forbid(unsafe_code)]
 
@@ -7,7 +7,7 @@ use super::host::{host_of_rule, is_host, is_in_range};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 
-/// Kafka's numbers for what a rule is about, and how it names it.
+/// Kafka's codes of resource types, pattern types and permission types.
 pub(crate) const TOPIC: i8 = 2;
 pub(crate) const GROUP: i8 = 3;
 pub(crate) const CLUSTER: i8 = 4;
@@ -17,13 +17,13 @@ pub(crate) const PREFIXED: i8 = 4;
 pub(crate) const DENY: i8 = 2;
 pub(crate) const ALLOW: i8 = 3;
 
-/// What stands for all users, hosts and names.
+/// The wildcard for principals, hosts and resource names.
 const ALL: &str = "*";
 const EVERYBODY: &str = "User:*";
-/// The number of all operations.
+/// The code of the operation All.
 const EVERYTHING: i8 = 2;
 
-/// What is done, with Kafka's numbers.
+/// An ACL operation, with Kafka's code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Operation {
     Read = 3,
@@ -53,7 +53,7 @@ impl Operation {
     ];
 }
 
-/// One rule, as tools make and show it. Numbers are Kafka's.
+/// One ACL binding, with Kafka's codes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub(crate) struct Rule {
     pub(crate) resource_type: i8,
@@ -66,7 +66,7 @@ pub(crate) struct Rule {
     pub(crate) permission: i8,
 }
 
-/// All rules, found by what they are about.
+/// All ACLs, indexed by resource.
 #[derive(Default)]
 pub(crate) struct Rules {
     /// By type of resource and of pattern, then by name.
@@ -77,16 +77,16 @@ pub(crate) struct Rules {
     has_ranges: bool,
 }
 
-/// What rules say of one thing.
+/// What the ACLs decide for one operation on one resource.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Decision {
     Allowed,
     Denied,
-    /// No rule is about it.
+    /// No ACL matches the resource.
     Unknown,
 }
 
-/// Who asks.
+/// The principal and host of a request.
 #[derive(Clone, Copy)]
 pub(crate) struct Requester<'a> {
     pub(crate) principal: &'a Principal,
@@ -125,7 +125,7 @@ impl Rules {
             match self.applies(rule, requester, operation) {
                 true if rule.permission == DENY => return Decision::Denied,
                 true => decide = Decision::Allowed,
-                // There are rules for it, but none for this: that is a no, unless another says yes.
+                // The resource has ACLs, but this one does not match: the operation is denied unless another allows it.
                 false if decide == Decision::Unknown => decide = Decision::Denied,
                 false => {}
             }
@@ -191,7 +191,7 @@ impl Rule {
     }
 }
 
-/// Who may do one of these may do this, too.
+/// The operations that imply this one.
 fn implied_by(operation: Operation) -> &'static [i8] {
     use Operation as O;
     match operation {

@@ -1,4 +1,4 @@
-//! Bytes in JSON, as base64.
+//! Serializes bytes as base64 in JSON.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! What is stored of a password, by RFC 5802: enough to check it, too little to log in with.
+//! A stored SCRAM credential (RFC 5802): enough to verify a password, but not to authenticate with. Kafka's classes for this are
+//! `ScramCredential` and `ScramFormatter`.
 
 #![forbid(unsafe_code)]
 
@@ -11,7 +12,7 @@ use std::io;
 use std::num::NonZeroU32;
 use subtle::ConstantTimeEq;
 
-/// How often a password is hashed: at least, as RFC 7677 asks, and at most, as Kafka allows. New ones have the most, since whoever
+/// The iteration counts that are accepted, from the minimum of RFC 7677 to Kafka's maximum. New credentials use the maximum, since whoever
 /// steals the file pays it for each guess.
 pub(crate) const ITERATIONS: std::ops::RangeInclusive<i32> = 4_096..=16_384;
 
@@ -65,7 +66,7 @@ impl Credential {
         proof.len() == signature.as_ref().len() && self.is_client_key(mechanism, &key)
     }
 
-    /// By which a client sees that the broker knows it too.
+    /// The server signature, which proves to the client that the broker has the credential.
     pub(crate) fn signature(&self, mechanism: Mechanism, messages: &[u8]) -> Vec<u8> {
         sign(mechanism, &self.server_key, messages).as_ref().to_vec()
     }

@@ -1,4 +1,4 @@
-//! Addresses of clients as Kafka's rules name them: Java's spelling, `10.0.0.1` and `0:0:0:0:0:0:0:1`.
+//! Client addresses as Kafka's ACLs name them, in Java's spelling: `10.0.0.1` and `0:0:0:0:0:0:0:1`.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Users who log in by PLAIN, as `server.properties` has them for Kafka: in `sasl.jaas.config`.
+//! Parses `sasl.jaas.config`, which has the users of SASL/PLAIN and the broker's own credentials. Kafka's class for this is `JaasConfig`.
 //!
 //! ```text
 //! org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob="public";
@@ -91,7 +91,7 @@ enum Token {
     Sign(char),
 }
 
-/// Cuts a text as Java's `StreamTokenizer` does for Kafka.
+/// Splits a text into tokens as Java's `StreamTokenizer` does for Kafka.
 struct Tokens<'a>(Peekable<Chars<'a>>);
 
 impl Tokens<'_> {

@@ -1,4 +1,4 @@
-//! How the clients of one listener prove who they are.
+//! The TLS and SASL configuration of one listener. Kafka builds the same in `ChannelBuilders`.
 
 #![forbid(unsafe_code)]
 
@@ -10,7 +10,7 @@ use crate::{Error, Listener};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long a client that failed to log in waits for its answer, as with Kafka: who guesses passwords gets on slowly.
+/// The delay of the response to a failed authentication, which slows down password guessing, as in Kafka.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);
 /// Largest request of a client that has not logged in.
 const LOGIN_BYTES_MAX: usize = 16 << 10;

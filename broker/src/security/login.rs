@@ -1,5 +1,6 @@
-//! The login of one connection: which step comes next, and who it is in the end. With `connections.max.reauth.ms` clients log in again
-//! before their time is over, on the same connection and by the same name.
+//! The authentication of one connection: the state machine of the TLS and SASL handshakes, and the principal that results. With
+//! `connections.max.reauth.ms` a client re-authenticates before its session expires, on the same connection and as the same principal.
+//! Kafka's class for this is `SaslServerAuthenticator`.
 
 #![forbid(unsafe_code)]
 
@@ -12,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// Logins again are at least so far apart, as with Kafka: checks of passwords take time that others need.
+/// The least time between two re-authentications, as in Kafka, since checking a password is expensive.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Who is at the other end of a connection.
@@ -20,7 +21,7 @@ pub(crate) struct Login {
     state: Mutex<LoginState>,
     user: OnceLock<Arc<Principal>>,
     started: Instant,
-    /// When the time of the login is over, in milliseconds from `started`. 0: never.
+    /// When the session expires, in milliseconds from `started`. 0 means never.
     ends_ms: AtomicU64,
 }
 
@@ -28,12 +29,12 @@ struct LoginState {
     step: Step,
     /// By which the client has logged in.
     mechanism: Option<Mechanism>,
-    /// When it last began to log in again.
+    /// When the last re-authentication began.
     renewed: Option<Instant>,
 }
 
 enum Step {
-    /// Keys of the connection have to be agreed on, and a certificate may tell who it is.
+    /// The TLS handshake is not complete. A client certificate may name the principal.
     Tls,
     /// The client has to choose a mechanism.
     Handshake,
@@ -108,7 +109,7 @@ impl Login {
         Login { state, user, started: Instant::now(), ends_ms: AtomicU64::new(0) }
     }
 
-    /// Keys are agreed on: this is the login if no password is needed.
+    /// The TLS handshake is complete. That authenticates the client if the listener has no SASL.
     ///
     /// # Errors
     /// If the certificate of the client does not tell whose it is.
@@ -142,7 +143,7 @@ impl Login {
         self.user.get()
     }
 
-    /// Whether the client should have logged in again by now.
+    /// Whether the session has expired.
     pub(crate) fn is_over_time(&self) -> bool {
         let ends_ms = self.ends_ms.load(Ordering::Relaxed);
         ends_ms != 0 && self.started.elapsed() > Duration::from_millis(ends_ms)

@@ -1,4 +1,4 @@
-//! Short names for subjects of certificates, by Kafka's `ssl.principal.mapping.rules`.
+//! Maps the subjects of certificates to principal names, by `ssl.principal.mapping.rules`. Kafka's class for this is `SslPrincipalMapper`.
 //!
 //! ```text
 //! RULE:^CN=(.*?),.*$/$1/L,DEFAULT      CN=Alice,O=Example ─▶ alice      O=Example ─▶ O=Example
@@ -220,7 +220,7 @@ fn pieces(replacement: &str, pattern: &Regex) -> Result<Vec<Piece>, String> {
     Ok(pieces)
 }
 
-/// A part of a pattern that means something else in Java: a repetition that gives nothing back, `\<`, or a flag.
+/// A part of a pattern that means something else in Java: a possessive quantifier, `\<`, or a flag.
 fn differs(pattern: &str) -> Option<&str> {
     let (mut is_escaped, mut in_class, mut before) = (false, false, ' ');
     for (at, character) in pattern.char_indices() {

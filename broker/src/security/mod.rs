@@ -1,4 +1,4 @@
-//! Who may talk to the broker: logins, users, and what each may do.
+//! Authentication (TLS and SASL), authorization (ACLs) and client quotas.
 //!
 //! ```text
 //! connection ─▶ Login ─▶ user ─▶ api
@@ -58,7 +58,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-/// What connections share of this.
+/// The security state that all connections share.
 pub(crate) struct Security {
     pub(crate) users: Users,
     /// Decides who may do what; `None` if everybody may do everything.
@@ -102,7 +102,7 @@ impl Security {
         rules: BTreeSet<Rule>,
         quotas: BTreeMap<Entity, Values>,
     ) {
-        // Who has lost a right must not have it for longer than needed.
+        // The ACLs come first, so that a revoked permission ends as soon as possible.
         if let Some(authorizer) = &self.authorizer {
             authorizer.tell(rules);
         }

@@ -1,4 +1,5 @@
-//! Who may connect, and who may do what. `settings.rs` sets it by Kafka's names.
+//! The options of authentication and authorization, which Kafka defines in `BrokerSecurityConfigs`. `settings.rs` sets them by Kafka's
+//! names.
 
 #![forbid(unsafe_code)]
 
@@ -167,7 +168,7 @@ impl SecurityOptions {
     pub(super) fn offered(&self, is_encrypted: bool) -> Vec<Mechanism> {
         let all = Mechanism::ALL.into_iter();
         match self.mechanisms.is_empty() {
-            // Who listens to a plain connection would read the password.
+            // An eavesdropper on a plaintext connection would read the password.
             true => all.filter(|m| is_encrypted || *m != Mechanism::Plain).collect(),
             false => self.mechanisms.iter().copied().collect(),
         }

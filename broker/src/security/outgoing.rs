@@ -1,4 +1,5 @@
-//! How the broker reaches other nodes of its cluster: what connections are encrypted with, and as whom it logs in.
+//! The TLS configuration and SASL credentials of the broker's connections to other nodes. In Kafka this is
+//! `ChannelBuilders.clientChannelBuilder`.
 
 #![forbid(unsafe_code)]
 
@@ -21,7 +22,7 @@ pub(crate) struct Outgoing {
     tls: bool,
     /// Certificates and keys, and which versions of TLS there are.
     options: SecurityOptions,
-    /// The certificate of a node has to be for the host that is asked for.
+    /// Hostname verification: the certificate of a node has to name the host that the broker connects to.
     checks_names: bool,
     pub(crate) login: Option<OwnLogin>,
 }
@@ -78,7 +79,7 @@ impl Outgoing {
     }
 }
 
-/// Takes certificates that a trusted one vouches for, and, as Java does, trusted ones themselves.
+/// Accepts certificates that a trusted CA has signed and, as Java does, those that are in the truststore themselves.
 #[derive(Debug)]
 pub(super) struct Verifier {
     inner: Arc<WebPkiServerVerifier>,

@@ -1,4 +1,4 @@
-//! Who a client is, for rules (ACLs), super users and quotas.
+//! The principal of a client, for ACLs, super users and quotas. Kafka's class for this is `KafkaPrincipal`.
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! Quotas: how many bytes a second users and their programs may send and read. Who is too fast gets its answer, and waits before
-//! the next request is looked at.
+//! Byte-rate quotas of users and client ids. A client that exceeds its quota gets its response, and is then throttled before its next
+//! request is read. Kafka's class for this is `ClientQuotaManager`.
 
 #![forbid(unsafe_code)]
 
@@ -16,11 +16,11 @@ const FILE: &str = "loglane-quotas.json";
 /// Kafka's names of what a quota can be for.
 pub(crate) const USER: &str = "user";
 pub(crate) const CLIENT_ID: &str = "client-id";
-/// Over how many seconds a rate is meant: as with Kafka, so many may be used up at once.
+/// The window of a rate, in seconds. As in Kafka, a client may use a whole window in one burst.
 const WINDOW_SECONDS: f64 = 10.0;
-/// Longest time that a client waits, however much it has sent.
+/// The longest throttle time.
 const WAIT_MAX: Duration = Duration::from_secs(60 * 60);
-/// From how many on accounts are looked through for those that are not needed any more.
+/// From this number of accounts on, unused ones are removed.
 const ACCOUNTS: usize = 1_000;
 
 /// Whom a quota is for: a name for each kind, or `None` for all that have no quota of their own.
@@ -57,7 +57,7 @@ pub(crate) struct Quotas {
     accounts: Mutex<HashMap<Holder, Account>>,
 }
 
-/// Who shares a quota: a user, a program, or one program of a user.
+/// The clients that share a quota: a user, a client id, or one client id of a user.
 type Holder = (Direction, Option<String>, Option<String>);
 
 /// Bytes that are not paid for by time yet.
@@ -114,7 +114,7 @@ impl Quotas {
         Duration::try_from_secs_f64(rate * WINDOW_SECONDS).ok().map(|bytes| bytes.as_secs())
     }
 
-    /// Counts bytes, and says how long their sender has to wait.
+    /// Records bytes, and returns the throttle time.
     pub(crate) fn charge(
         &self,
         direction: Direction,
@@ -144,7 +144,7 @@ impl Quotas {
         Duration::try_from_secs_f64(seconds).unwrap_or(WAIT_MAX).min(WAIT_MAX)
     }
 
-    /// The quota that holds, by Kafka's order: the one that says most of user and program.
+    /// The quota that applies, by Kafka's precedence: the most specific one for user and client id.
     fn find(
         &self,
         direction: Direction,

@@ -1,4 +1,5 @@
-//! Logs the broker in at another node: SCRAM from the client's side (`scram.rs` has the other one), or PLAIN.
+//! Authenticates the broker to another node with SASL: the client side of SCRAM (`scram.rs` has the server side), or PLAIN. Kafka's classes
+//! for this are `SaslClientAuthenticator` and `ScramSaslClient`.
 
 #![forbid(unsafe_code)]
 
@@ -9,7 +10,7 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use std::io;
 use subtle::ConstantTimeEq;
 
-/// Most rounds that a node may ask for: each takes time.
+/// The largest iteration count that a node may ask for.
 const ITERATIONS_MAX: u32 = 1 << 20;
 /// There is no channel binding, and the broker logs in as itself. This is `n,,` in base64.
 const HEADER: &str = "biws";
@@ -72,7 +73,7 @@ impl SaslClient<'_> {
         let message = std::str::from_utf8(message).ok()?;
         let mut parts = message.split(',');
         let whole = parts.next()?.strip_prefix("r=")?;
-        // What the node adds makes it another one each time.
+        // The node's part of the nonce makes each exchange unique.
         whole.strip_prefix(nonce).filter(|added| !added.is_empty())?;
         let salt = BASE64_STANDARD.decode(parts.next()?.strip_prefix("s=")?).ok()?;
         let iterations = parts.next()?.strip_prefix("i=")?.parse().ok()?;

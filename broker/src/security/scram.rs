@@ -1,4 +1,4 @@
-//! The messages of SCRAM (RFC 5802), from the broker's side.
+//! The server side of SCRAM (RFC 5802). Kafka's class for this is `ScramSaslServer`.
 //!
 //! ```text
 //! client  n,,n=alice,r=abc                      broker  r=abcXYZ,s=c2FsdA==,i=4096
@@ -45,7 +45,7 @@ impl First {
         let mut parts = bare.split(',');
         let user = name(parts.next()?.strip_prefix("n=")?)?;
         let nonce = parts.next()?.strip_prefix("r=").filter(|nonce| !nonce.is_empty())?.to_owned();
-        // One may log in as oneself alone.
+        // The authorization id has to be the user's own name.
         let is_own = identity.is_empty() || name(identity.strip_prefix("a=")?)? == user;
         let header = text.get(..text.len() - bare.len())?.to_owned();
         (is_own && !user.is_empty()).then(|| First { user, nonce, header, bare: bare.to_owned() })
@@ -92,7 +92,7 @@ impl Exchange {
     }
 }
 
-/// A name as it was before commas and equals signs were written in another way.
+/// Unescapes the commas and equals signs in a user name.
 fn name(written: &str) -> Option<String> {
     let mut parts = written.split('=');
     let mut name = parts.next()?.to_owned();

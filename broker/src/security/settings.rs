@@ -1,4 +1,5 @@
-//! Settings of security by Kafka's names. One that keeps somebody out is served or refused, and never passed over.
+//! Parses the security settings by Kafka's names (`BrokerSecurityConfigs`). A setting that restricts access is applied or refused, never
+//! ignored.
 
 #![forbid(unsafe_code)]
 

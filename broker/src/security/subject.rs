@@ -1,4 +1,5 @@
-//! Whom a certificate is for, as Kafka names them: the spelling of Java's `X500Principal.getName`, which is that of RFC 2253.
+//! The subject of a certificate as Kafka's `DefaultKafkaPrincipalBuilder` names it: in the spelling of Java's `X500Principal.getName`,
+//! which is that of RFC 2253.
 //!
 //! ```text
 //! Certificate ─▶ TBSCertificate ─▶ subject: Name ─▶ sets of attributes, the last one first ─▶ CN=alice,O=Example

@@ -1,5 +1,5 @@
-//! TLS: the broker's certificate and key, and which versions and ciphers there are. `verifier.rs` has the certificates of clients, and
-//! `outgoing.rs` those of other nodes.
+//! Builds the TLS configuration: the broker's certificate and key, protocol versions and cipher suites. `verifier.rs` verifies the
+//! certificates of clients, and `outgoing.rs` those of other nodes. Kafka's class for this is `DefaultSslEngineFactory`.
 
 #![forbid(unsafe_code)]
 
@@ -58,7 +58,7 @@ pub(super) fn config(options: &SecurityOptions) -> Result<Arc<ServerConfig>, Err
     Ok(Arc::new(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)))))
 }
 
-/// Certificates that may vouch for those of clients and of other nodes.
+/// The CA certificates for those of clients and of other nodes.
 pub(super) fn roots(trusted: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, String> {
     let mut roots = RootCertStore::empty();
     for certificate in trusted {

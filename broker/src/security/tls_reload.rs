@@ -1,4 +1,5 @@
-//! TLS as the files of a listener say. They are read again when they have changed, so that a new certificate needs no restart.
+//! Reloads a listener's certificates when their files change, so that a new certificate needs no restart. In Kafka this is
+//! `SslFactory.reconfigure`.
 
 #![forbid(unsafe_code)]
 
@@ -17,7 +18,7 @@ pub(crate) struct TlsFiles {
 
 #[derive(Debug)]
 struct LoadedTls {
-    /// Of the files, when they were last read.
+    /// The stamps of the files when they were last read.
     stamps: Vec<Stamp>,
     config: Arc<ServerConfig>,
 }

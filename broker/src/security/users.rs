@@ -1,5 +1,5 @@
-//! Who can log in, with the salted keys of their passwords. Kafka's tools change this, and so does `loglane users`, also while
-//! the broker runs.
+//! The users and their SCRAM credentials. Kafka's tools change them, and so does `loglane users`, also while the broker runs. Kafka's class
+//! for this is `CredentialProvider`.
 
 #![forbid(unsafe_code)]
 

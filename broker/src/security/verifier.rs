@@ -1,4 +1,5 @@
-//! Which certificates of clients are taken: those that a trusted one vouches for, and trusted ones themselves.
+//! Verifies client certificates. It accepts those that a trusted CA has signed, and those that are in the truststore themselves. Kafka
+//! leaves this to Java's trust manager.
 
 #![forbid(unsafe_code)]
 
@@ -70,7 +71,7 @@ impl ClientCertVerifier for Verifier {
             return Err(Error::General(version_1()));
         }
         match self.inner.verify_client_cert(end_entity, intermediates, now) {
-            // It is looked at first whether a certificate holds at this time.
+            // The period of validity is checked first.
             Err(Error::InvalidCertificate(
                 fault @ (Fault::BadEncoding
                 | Fault::Expired
