@@ -21,6 +21,7 @@ mod consumer;
 pub mod directory;
 mod expiry;
 mod load;
+mod modern;
 mod offsets;
 mod progress;
 mod recorded;

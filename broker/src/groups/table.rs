@@ -156,7 +156,7 @@ impl Group {
     pub(super) fn next_due_ms(&self) -> Option<i64> {
         match &self.members {
             Members::Classic(group) => group.next_due_ms(),
-            Members::Consumer(group) => group.next_due_ms(),
+            Members::Consumer(group) => group.members.next_due_ms(),
             Members::Streams(group) => group.next_due_ms(),
             Members::Share(group) => group.next_due_ms(),
         }

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::parts::Parts;
+use super::member::Parts;
 use crate::configs::Assignor;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;

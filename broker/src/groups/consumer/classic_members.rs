@@ -5,9 +5,9 @@
 #![forbid(unsafe_code)]
 
 use super::super::classic::Joining;
-use super::member::{ClassicMember, Member, Profile, State};
-use super::parts::{Parts, holds, parts_of};
+use super::member::{ClassicMember, Member, Parts, Profile};
 use super::{Around, Changes, Code, ConsumerGroup};
+use crate::groups::modern::{State, holds, pairs, parts_of};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use loglane_protocol::messages::consumer_protocol_assignment::TopicPartition;
 use loglane_protocol::messages::leave_group_request::MemberIdentity;
@@ -70,8 +70,8 @@ impl ConsumerGroup {
         self.go_on(&id, subscribes, Some(&owned.collect()), around, &mut changes);
         let member = self.members.get_mut(&id).ok_or(Code::UnknownMemberId)?;
         // It has to ask for its part next.
-        member.await_it(around.now.steady_ms);
-        member.renew(around);
+        member.act_due_ms = Some(member.rebalance_due_ms(around.now.steady_ms));
+        member.renew(around.now.steady_ms, around.session_timeout_ms);
         let response = response
             .with_member_id(id)
             .with_generation_id(member.current.epoch)
@@ -104,17 +104,18 @@ impl ConsumerGroup {
             true => joining.new_id(),
             false => super::super::own(&request.member_id),
         };
-        let known = request.group_instance_id.as_ref().map(|instance| self.member_of(instance));
+        let known =
+            request.group_instance_id.as_ref().map(|instance| self.members.of_instance(instance));
         match known {
             Some(Some((known, _))) if request.member_id.is_empty() => {
                 let known = known.clone();
-                self.replace(&known, &id, changes);
+                self.members.replace(&known, &id, changes);
             }
             Some(Some((known, _))) if *known != id => return Err(Code::FencedInstanceId),
             Some(None) if !request.member_id.is_empty() => return Err(Code::UnknownMemberId),
             _ if self.members.contains_key(&id) => {}
             _ => {
-                self.check_room(around).map_err(|refusal| refusal.code)?;
+                self.members.check_room(around.members_max).map_err(|refusal| refusal.code)?;
                 self.members.insert(id.clone(), Member::default());
             }
         }
@@ -142,11 +143,11 @@ impl ConsumerGroup {
         }
         let assignment = write_assignment(&parts_of(&member.current.assigned), classic, around);
         if group_epoch > member.current.epoch && member.current.state != State::Unrevoked {
-            member.await_it_if_new(around.now.steady_ms);
+            member.act_due_ms.get_or_insert(member.rebalance_due_ms(around.now.steady_ms));
             return Err(Code::RebalanceInProgress);
         }
         member.act_due_ms = None;
-        member.renew(around);
+        member.renew(around.now.steady_ms, around.session_timeout_ms);
         Ok(SyncGroupResponse::default()
             .with_protocol_type(request.protocol_type.clone())
             .with_protocol_name(request.protocol_name.clone())
@@ -161,23 +162,24 @@ impl ConsumerGroup {
         let (id, instance) = (&request.member_id, request.group_instance_id.as_ref());
         let has_news = self.has_news(id);
         let member = self.classic_member(id, instance, request.generation_id)?;
-        member.renew(around);
+        member.renew(around.now.steady_ms, around.session_timeout_ms);
         if !has_news {
             return Ok(());
         }
-        member.await_it_if_new(around.now.steady_ms);
+        member.act_due_ms.get_or_insert(member.rebalance_due_ms(around.now.steady_ms));
         Err(Code::RebalanceInProgress)
     }
 
     /// Whether a member would get something else if it joined again.
     fn has_news(&self, id: &StrBytes) -> bool {
         let Some(member) = self.members.get(id) else { return false };
-        let mut wanted =
-            member.target.iter().flat_map(|(topic, all)| all.iter().map(move |p| (topic, *p)));
-        let mut waits = || {
-            wanted.any(|(topic, partition)| {
+        let waits = || {
+            pairs(&member.target).any(|(topic, partition)| {
                 !holds(&member.current.assigned, topic, partition)
-                    && self.is_held(topic, partition, id)
+                    && self
+                        .members
+                        .others(id)
+                        .any(|other| other.current.since(topic, partition).is_some())
             })
         };
         match member.current.state {
@@ -194,7 +196,7 @@ impl ConsumerGroup {
         instance: Option<&StrBytes>,
         generation: i32,
     ) -> Result<&mut Member, Code> {
-        self.check_member(id, instance).map_err(|refusal| refusal.code)?;
+        self.members.find(id, instance).map_err(|refusal| refusal.code)?;
         let member = self.members.get_mut(id).ok_or(Code::UnknownMemberId)?;
         match member.profile.classic {
             None => Err(Code::UnknownMemberId),
@@ -211,37 +213,18 @@ impl ConsumerGroup {
     ) -> (Vec<Result<(), Code>>, Changes) {
         let found = members.iter().map(|member| {
             let instance = member.group_instance_id.as_ref();
-            let known = instance.and_then(|instance| self.member_of(instance));
+            let known = instance.and_then(|instance| self.members.of_instance(instance));
             let id = match known {
                 Some((known, _)) if member.member_id.is_empty() => known,
                 _ => &member.member_id,
             };
-            self.check_member(id, instance).map_err(|refusal| refusal.code)?;
+            self.members.find(id, instance).map_err(|refusal| refusal.code)?;
             Ok(id.clone())
         });
         let found: Vec<Result<StrBytes, Code>> = found.collect();
         let ids: Vec<StrBytes> = found.iter().flatten().cloned().collect();
         let changes = self.remove(&ids, around);
         (found.into_iter().map(|found| found.map(drop)).collect(), changes)
-    }
-}
-
-impl Member {
-    /// It was heard of.
-    fn renew(&mut self, around: &Around<'_>) {
-        let session_ms = self.profile.session_ms(around.session_timeout_ms);
-        self.session_due_ms = around.now.steady_ms + session_ms;
-    }
-
-    /// Others wait for it.
-    fn await_it(&mut self, now_ms: i64) {
-        self.act_due_ms = Some(now_ms + self.profile.patience_ms());
-    }
-
-    fn await_it_if_new(&mut self, now_ms: i64) {
-        if self.act_due_ms.is_none() {
-            self.await_it(now_ms);
-        }
     }
 }
 

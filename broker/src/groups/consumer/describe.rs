@@ -1,14 +1,13 @@
-//! A group as tools see it, and who may commit its offsets.
+//! A group as tools see it.
 
 #![forbid(unsafe_code)]
 
-use super::super::classic::Committer;
-use super::member::Member;
-use super::parts::{Parts, parts_of};
-use super::{Code, ConsumerGroup, Refusal};
+use super::ConsumerGroup;
+use super::member::Parts;
 use crate::configs::Assignor;
+use crate::groups::modern::parts_of;
 use crate::topics::Topics;
-use loglane::Uuid;
+
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
@@ -21,11 +20,10 @@ const CLASSIC: i8 = 0;
 
 impl ConsumerGroup {
     pub(in crate::groups) fn state(&self) -> &'static str {
-        let is_there = |member: &Member| member.current.is_at(self.target.epoch);
         match () {
             () if self.members.is_empty() => "Empty",
             () if self.value.epoch > self.target.epoch => "Assigning",
-            () if self.members.values().all(is_there) => "Stable",
+            () if self.members.are_reconciled(self.target.epoch) => "Stable",
             () => "Reconciling",
         }
     }
@@ -65,60 +63,6 @@ impl ConsumerGroup {
             .with_assignment_epoch(self.target.epoch)
             .with_assignor_name(StrBytes::from_static_str(self.assignor(assignors).name()))
             .with_members(members.collect())
-    }
-
-    /// Whether they may commit. Without a member they may if nobody is in the group, or in a transaction.
-    pub(in crate::groups) fn check_commit(&self, by: &Committer<'_>) -> Result<(), Code> {
-        let is_nobody = by.member_id.is_empty() && by.instance.is_none();
-        if by.generation < 0 && (self.is_empty() || by.is_transactional && is_nobody) {
-            return Ok(());
-        }
-        let member = self.check_member(by.member_id, None).map_err(|refusal| refusal.code)?;
-        match member.profile.classic {
-            None if !by.knows_epochs => Err(Code::UnsupportedVersion),
-            _ if by.generation <= member.current.epoch => Ok(()),
-            _ => Err(member.wrong_epoch()),
-        }
-    }
-
-    /// Whether they may commit for a partition: a member that has not heard of its new epoch yet may for all that it had before.
-    pub(in crate::groups) fn check_partition(
-        &self,
-        by: &Committer<'_>,
-        topic: &Uuid,
-        partition: i32,
-    ) -> Result<(), Code> {
-        let Some(member) = self.members.get(by.member_id) else { return Ok(()) };
-        if by.generation == member.current.epoch {
-            return Ok(());
-        }
-        let current = &member.current;
-        let mut held = [&current.assigned, &current.revoking].into_iter();
-        let since = held.find_map(|held| held.get(topic)?.get(&partition));
-        match since {
-            Some(since) if *since <= by.generation => Ok(()),
-            _ => Err(member.wrong_epoch()),
-        }
-    }
-
-    /// Whether a member may fetch offsets.
-    pub(in crate::groups) fn check_epoch(&self, id: &StrBytes, epoch: i32) -> Result<(), Refusal> {
-        let member = self.check_member(id, None)?;
-        if member.current.epoch == epoch {
-            return Ok(());
-        }
-        let message = format!("the member is in epoch {}, not in {epoch}", member.current.epoch);
-        Err(Refusal { code: member.wrong_epoch(), message })
-    }
-}
-
-impl Member {
-    /// What its client is told that names another epoch.
-    fn wrong_epoch(&self) -> Code {
-        match self.profile.classic {
-            Some(_) => Code::IllegalGeneration,
-            None => Code::StaleMemberEpoch,
-        }
     }
 }
 

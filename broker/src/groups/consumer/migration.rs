@@ -4,10 +4,10 @@
 
 use super::super::turn::{Moving, MovingMember};
 use super::classic_members::{read, write_assignment};
-use super::member::{ClassicMember, Current, Member, Profile, State};
-use super::parts::{Held, Parts};
+use super::member::{ClassicMember, Current, Held, Member, Parts, Profile};
 use super::records::{GroupValue, TargetEpoch};
 use super::{Around, ConsumerGroup};
+use crate::groups::modern::State;
 use loglane_protocol::messages::ConsumerProtocolAssignment;
 
 impl ConsumerGroup {
@@ -96,5 +96,5 @@ fn member(moving: MovingMember, epoch: i32, around: &Around<'_>) -> Option<Membe
         classic: Some(classic),
         ..Profile::default()
     };
-    Some(Member { profile, current, target, session_due_ms, act_due_ms: None })
+    Some(Member { profile, current, target, session_due_ms, ..Member::default() })
 }

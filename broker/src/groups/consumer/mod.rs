@@ -17,9 +17,9 @@ mod describe;
 mod member;
 mod membership;
 mod migration;
-mod parts;
+
 mod patterns;
-mod reconcile;
+
 mod records;
 mod replay;
 mod topics;
@@ -29,6 +29,7 @@ pub(super) use records::About;
 pub(crate) use records::Matches;
 
 use super::Code;
+use super::modern::{Members, Protocol as _, State, parts_of, unknown};
 use crate::clock::Now;
 use crate::configs::Assignor;
 use loglane::Uuid;
@@ -37,9 +38,7 @@ use loglane_protocol::messages::consumer_group_heartbeat_response::{Assignment, 
 use loglane_protocol::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicName,
 };
-pub(super) use member::State;
-use member::{Current, Member};
-use parts::Parts;
+use member::{Current, Member, Parts, Profile};
 use records::{GroupValue, TargetEpoch};
 use std::collections::BTreeMap;
 
@@ -54,6 +53,10 @@ pub(crate) struct Refusal {
 }
 
 impl Refusal {
+    pub(crate) fn new(code: Code, message: impl Into<String>) -> Refusal {
+        Refusal { code, message: message.into() }
+    }
+
     /// The message for a response. Without one, clients show their own text for the code.
     pub(crate) fn into_message(self) -> Option<StrBytes> {
         (!self.message.is_empty()).then(|| StrBytes::from_string(self.message))
@@ -101,7 +104,7 @@ pub(super) struct Beat<'a> {
 pub(super) struct ConsumerGroup {
     value: GroupValue,
     target: TargetEpoch,
-    members: BTreeMap<StrBytes, Member>,
+    pub(super) members: Members<Profile>,
     /// The regular expressions of its members.
     patterns: BTreeMap<StrBytes, Matches>,
     /// The version of topics for which it was last looked whether they have changed.
@@ -132,7 +135,7 @@ impl ConsumerGroup {
         self.go_on(&id, subscribes, owned.as_ref(), around, &mut changes);
 
         let Some(member) = self.members.get_mut(&id) else { return Err(unknown(&id)) };
-        member.session_due_ms = around.now.steady_ms + around.session_timeout_ms;
+        member.renew(around.now.steady_ms, around.session_timeout_ms);
         if member.current.state != State::Unrevoked {
             member.act_due_ms = None;
         }
@@ -143,7 +146,8 @@ impl ConsumerGroup {
                 || request.subscribed_topic_regex.is_some());
         // A member with its previous epoch has missed an answer.
         let is_new = before.is_none_or(|before| {
-            before.epoch != request.member_epoch || !has_same_parts(&before, current)
+            before.epoch != request.member_epoch
+                || parts_of(&before.assigned) != parts_of(&current.assigned)
         });
         let tells_parts = request.member_epoch == 0 || says_all || is_new;
         let response = ConsumerGroupHeartbeatResponse::default()
@@ -165,7 +169,16 @@ impl ConsumerGroup {
     ) {
         self.follow_topics(subscribes, around, changes);
         self.share_out(around, changes);
-        self.reconcile(id, owned, around.now, changes);
+        let owns = |_: &Member, other: &Member, topic: &Uuid, partition| {
+            other.current.since(topic, partition).is_some()
+        };
+        changes.extend(self.members.reconcile(
+            id,
+            (self.target.epoch, None),
+            owned,
+            around.now.steady_ms,
+            owns,
+        ));
     }
 
     /// Gives each member its target, if the group has changed since the last time.
@@ -178,7 +191,7 @@ impl ConsumerGroup {
         drop(readers);
         for ((id, member), target) in self.members.iter_mut().zip(targets) {
             if member.target != target {
-                changes.push((About::Target(id.clone()), Some(records::write_target(&target))));
+                changes.push((About::Target(id.clone()), Some(Profile::write_target(&target))));
                 member.target = target;
             }
         }
@@ -198,42 +211,6 @@ impl ConsumerGroup {
         let asked_for = most.map(|(assignor, _)| assignor);
         asked_for.or_else(|| known.first().copied()).unwrap_or(Assignor::Uniform)
     }
-
-    /// Brings a member one step nearer to its target.
-    fn reconcile(&mut self, id: &StrBytes, owned: Option<&Parts>, now: Now, changes: &mut Changes) {
-        let Some(member) = self.members.get(id) else { return };
-        let is_taken = |topic: &Uuid, partition| self.is_held(topic, partition, id);
-        let target = (self.target.epoch, &member.target);
-        let next = reconcile::step(&member.current, target, owned, is_taken);
-        let Some(member) = self.members.get_mut(id) else { return };
-        if member.current != next {
-            changes.push((About::Current(id.clone()), Some(next.write())));
-            // Members of the classic protocol are waited for when they have to join again.
-            if member.profile.classic.is_none() {
-                let is_awaited = next.state == State::Unrevoked;
-                member.act_due_ms =
-                    is_awaited.then(|| now.steady_ms + member.profile.patience_ms());
-            }
-            member.current = next;
-        }
-    }
-
-    /// Whether a partition is not free for this member, because of another.
-    fn is_held(&self, topic: &Uuid, partition: i32, id: &StrBytes) -> bool {
-        let mut others = self.members.iter().filter(|(other, _)| *other != id);
-        others.any(|(_, other)| other.current.holds(topic, partition))
-    }
-}
-
-fn unknown(id: &StrBytes) -> Refusal {
-    Refusal {
-        code: Code::UnknownMemberId,
-        message: format!("the group has no member {}", id.as_str()),
-    }
-}
-
-fn has_same_parts(one: &Current, other: &Current) -> bool {
-    parts::parts_of(&one.assigned) == parts::parts_of(&other.assigned)
 }
 
 fn assignment(current: &Current) -> Assignment {
@@ -410,7 +387,7 @@ mod tests {
         world.now_ms = 10_000;
         world.join("b", &["t"]).unwrap();
         world.beat("a").unwrap();
-        assert_eq!(world.group.next_due_ms(), Some(30_000));
+        assert_eq!(world.group.members.next_due_ms(), Some(30_000));
         world.now_ms = 30_000;
         let changes = world.run(ConsumerGroup::tick);
         world.write(changes);
@@ -420,7 +397,7 @@ mod tests {
         world.now_ms = 75_000;
         let changes = world.run(ConsumerGroup::tick);
         world.write(changes);
-        assert_eq!((world.group.state(), world.group.next_due_ms()), ("Empty", None));
+        assert_eq!((world.group.state(), world.group.members.next_due_ms()), ("Empty", None));
     }
 
     #[test]
@@ -437,8 +414,8 @@ mod tests {
         assert_eq!(world.beat("a"), Err(Code::FencedMemberEpoch));
         assert_eq!(world.join("a", &["t"]), Ok(3));
         assert_eq!(world.settle(), [2, 2]);
-        assert_eq!(world.group.check_epoch(&text("a"), 3).map_err(|refusal| refusal.code), Ok(()));
-        let stale = world.group.check_epoch(&text("a"), 2).map_err(|refusal| refusal.code);
+        assert_eq!(world.group.members.check_fetch(&text("a"), 3), Ok(()));
+        let stale = world.group.members.check_fetch(&text("a"), 2);
         assert_eq!(stale, Err(Code::StaleMemberEpoch));
     }
 

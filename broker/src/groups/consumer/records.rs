@@ -14,10 +14,11 @@
 #![forbid(unsafe_code)]
 
 use super::super::recorded::{Subject, write};
-use super::member::{ClassicMember, Current, Profile, State};
-use super::parts::{Held, Parts};
+use super::member::{ClassicMember, Current, Held, Parts, Profile};
 use crate::coordinator::read_value;
+use crate::groups::modern::{Protocol, State, with_epochs};
 use bytes::Bytes;
+use loglane::Uuid;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::consumer_group_current_member_assignment_value::TopicPartitions;
 use loglane_protocol::messages::consumer_group_member_metadata_value::{
@@ -153,8 +154,14 @@ impl Profile {
                 .map(ClassicMember::from_value),
         })
     }
+}
 
-    pub(super) fn write(&self) -> Bytes {
+impl Protocol for Profile {
+    type Key = Uuid;
+    type About = About;
+    const RECORDS: [fn(StrBytes) -> About; 3] = [About::Profile, About::Target, About::Current];
+
+    fn write(&self) -> Bytes {
         write(&ConsumerGroupMemberMetadataValue {
             instance_id: self.instance.clone(),
             rack_id: self.rack.clone(),
@@ -166,6 +173,36 @@ impl Profile {
             server_assignor: self.assignor.clone(),
             classic_member_metadata: self.classic.as_ref().map(ClassicMember::to_value),
         })
+    }
+
+    fn write_target(target: &Parts) -> Bytes {
+        let topics = target.iter().map(|(topic, partitions)| TopicPartition {
+            topic_id: *topic,
+            partitions: partitions.iter().copied().collect(),
+        });
+        write(&ConsumerGroupTargetAssignmentMemberValue { topic_partitions: topics.collect() })
+    }
+
+    fn write_current(current: &Current) -> Bytes {
+        write(&ConsumerGroupCurrentMemberAssignmentValue {
+            member_epoch: current.epoch,
+            previous_member_epoch: current.previous_epoch,
+            state: current.state as i8,
+            assigned_partitions: from_held(&current.assigned),
+            partitions_pending_revocation: from_held(&current.revoking),
+        })
+    }
+
+    fn instance(&self) -> Option<&StrBytes> {
+        self.instance.as_ref()
+    }
+
+    fn rebalance_timeout_ms(&self) -> i32 {
+        self.rebalance_timeout_ms
+    }
+
+    fn classic_session_ms(&self) -> Option<i32> {
+        self.classic.as_ref().map(|classic| classic.session_timeout_ms)
     }
 }
 
@@ -195,47 +232,19 @@ pub(super) fn read_target(value: &[u8]) -> Option<Parts> {
     Some(topics.map(|topic| (topic.topic_id, topic.partitions.into_iter().collect())).collect())
 }
 
-pub(super) fn write_target(parts: &Parts) -> Bytes {
-    let topics = parts.iter().map(|(topic, partitions)| TopicPartition {
-        topic_id: *topic,
-        partitions: partitions.iter().copied().collect(),
-    });
-    write(&ConsumerGroupTargetAssignmentMemberValue { topic_partitions: topics.collect() })
-}
-
-impl Current {
-    pub(super) fn read(value: &[u8]) -> Option<Current> {
-        let value: ConsumerGroupCurrentMemberAssignmentValue = read_value(value)?;
-        let epoch = value.member_epoch;
-        Some(Current {
-            epoch,
-            previous_epoch: value.previous_member_epoch,
-            state: State::from_number(value.state)?,
-            assigned: to_held(value.assigned_partitions, epoch),
-            revoking: to_held(value.partitions_pending_revocation, epoch),
-        })
-    }
-
-    pub(super) fn write(&self) -> Bytes {
-        write(&ConsumerGroupCurrentMemberAssignmentValue {
-            member_epoch: self.epoch,
-            previous_member_epoch: self.previous_epoch,
-            state: self.state.number(),
-            assigned_partitions: from_held(&self.assigned),
-            partitions_pending_revocation: from_held(&self.revoking),
-        })
-    }
-}
-
-/// Versions before 4.3 did not write since when a member has a partition: it has it in this epoch.
-fn to_held(topics: Vec<TopicPartitions>, epoch: i32) -> Held {
-    let topics = topics.into_iter().map(|topic| {
-        let partitions = topic.partitions;
-        let epochs = topic.assignment_epochs.filter(|epochs| epochs.len() == partitions.len());
-        let epochs = epochs.unwrap_or_else(|| vec![epoch; partitions.len()]);
-        (topic.topic_id, partitions.into_iter().zip(epochs).collect())
-    });
-    topics.collect()
+pub(super) fn read_current(value: &[u8]) -> Option<Current> {
+    let value: ConsumerGroupCurrentMemberAssignmentValue = read_value(value)?;
+    let epoch = value.member_epoch;
+    let held = |topic: &TopicPartitions| {
+        (topic.topic_id, with_epochs(&topic.partitions, topic.assignment_epochs.as_deref(), epoch))
+    };
+    Some(Current {
+        epoch,
+        previous_epoch: value.previous_member_epoch,
+        state: State::from_code(value.state)?,
+        assigned: value.assigned_partitions.iter().map(held).collect(),
+        revoking: value.partitions_pending_revocation.iter().map(held).collect(),
+    })
 }
 
 fn from_held(held: &Held) -> Vec<TopicPartitions> {
@@ -251,7 +260,6 @@ fn from_held(held: &Held) -> Vec<TopicPartitions> {
 mod tests {
     use super::*;
     use crate::fields::from_hex as bytes;
-    use loglane::Uuid;
 
     /// What the classes of Kafka 4.3.1 write, and what it stands for.
     const GROUP: &str = "000000000007010008fffffffffffffffe";
@@ -276,7 +284,7 @@ mod tests {
         assert_eq!(epoch.write(), bytes(TARGET_EPOCH));
         let target = Parts::from([(topic, [0, 3].into())]);
         assert_eq!(read_target(&bytes(TARGET)), Some(target.clone()));
-        assert_eq!(write_target(&target), bytes(TARGET));
+        assert_eq!(Profile::write_target(&target), bytes(TARGET));
         let current = Current {
             epoch: 7,
             previous_epoch: 6,
@@ -284,8 +292,8 @@ mod tests {
             assigned: Held::from([(topic, [(0, 5), (3, 7)].into())]),
             revoking: Held::new(),
         };
-        assert_eq!(Current::read(&bytes(CURRENT)), Some(current.clone()));
-        assert_eq!(current.write(), bytes(CURRENT));
+        assert_eq!(read_current(&bytes(CURRENT)), Some(current.clone()));
+        assert_eq!(Profile::write_current(&current), bytes(CURRENT));
         let matches = Matches { topics: ["a".into(), "b".into()].into(), found_ms: 9 };
         assert_eq!(Matches::read(&bytes(PATTERN)), Some(matches.clone()));
         assert_eq!(matches.write(), bytes(PATTERN));
@@ -321,6 +329,6 @@ mod tests {
         };
         assert!(!is_cut_read(MEMBER) && !is_cut_read(CLASSIC));
         let current = bytes(CURRENT);
-        assert!((0..current.len()).all(|length| Current::read(&current[..length]).is_none()));
+        assert!((0..current.len()).all(|length| read_current(&current[..length]).is_none()));
     }
 }

@@ -3,9 +3,10 @@
 #![forbid(unsafe_code)]
 
 use super::super::recorded::Recorded;
-use super::member::{Current, Profile, State};
+use super::member::Profile;
 use super::records::{self, GroupValue, TargetEpoch};
 use super::{About, Around, Changes, ConsumerGroup, Matches};
+use crate::groups::modern::Members;
 
 impl ConsumerGroup {
     /// Takes in a record from the log. `None` if it cannot be read.
@@ -25,7 +26,7 @@ impl ConsumerGroup {
                 self.members.entry(id).or_default().target = records::read_target(value)?;
             }
             About::Current(id) => {
-                self.members.entry(id).or_default().current = Current::read(value)?;
+                self.members.entry(id).or_default().current = records::read_current(value)?;
             }
             About::Pattern(pattern) => {
                 self.patterns.insert(pattern, Matches::read(value)?);
@@ -49,19 +50,13 @@ impl ConsumerGroup {
 
     /// The group was just loaded. Its members have one session to show that they are still there.
     pub(in crate::groups) fn expect_members(&mut self, around: &Around<'_>) {
-        for member in self.members.values_mut() {
-            let profile = &member.profile;
-            member.session_due_ms =
-                around.now.steady_ms + profile.session_ms(around.session_timeout_ms);
-            let is_awaited = member.current.state == State::Unrevoked;
-            member.act_due_ms = is_awaited.then(|| around.now.steady_ms + profile.patience_ms());
-        }
+        self.members.expect(around.now.steady_ms, around.session_timeout_ms);
     }
 
     /// Tombstones for all of it.
     pub(in crate::groups) fn tombstones(&self) -> Changes {
-        let mut changes = Changes::new();
-        self.members.keys().for_each(|id| super::membership::bury(id, &mut changes));
+        let mut changes: Changes =
+            self.members.keys().flat_map(Members::<Profile>::tombstones).collect();
         let patterns = self.patterns.keys().cloned();
         changes.extend(patterns.map(|pattern| (About::Pattern(pattern), None)));
         changes.push((About::TargetEpoch, None));
@@ -81,12 +76,7 @@ impl Recorded for ConsumerGroup {
             (About::Group, Some(self.value.write())),
             (About::TargetEpoch, Some(self.target.write())),
         ];
-        for (id, member) in &self.members {
-            all.push((About::Profile(id.clone()), Some(member.profile.write())));
-            let target = records::write_target(&member.target);
-            all.push((About::Target(id.clone()), Some(target)));
-            all.push((About::Current(id.clone()), Some(member.current.write())));
-        }
+        all.extend(self.members.records());
         let patterns = self.patterns.iter();
         all.extend(
             patterns
@@ -96,12 +86,6 @@ impl Recorded for ConsumerGroup {
     }
 
     fn go_on_from(&mut self, before: ConsumerGroup) {
-        for (id, before) in &before.members {
-            let Some(member) = self.members.get_mut(id) else { continue };
-            member.session_due_ms = before.session_due_ms;
-            if member.current == before.current {
-                member.act_due_ms = before.act_due_ms;
-            }
-        }
+        self.members.go_on_from(&before.members);
     }
 }

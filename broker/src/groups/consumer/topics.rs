@@ -66,7 +66,7 @@ impl ConsumerGroup {
         let mut counts = BTreeMap::new();
         let mut readers: Vec<Reader<'_>> = Vec::with_capacity(self.members.len());
         let mut last: Option<&Profile> = None;
-        for (id, member) in &self.members {
+        for (id, member) in self.members.iter() {
             let profile = &member.profile;
             let is_same = |last: &Profile| {
                 (&last.topics, &last.pattern) == (&profile.topics, &profile.pattern)

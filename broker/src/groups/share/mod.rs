@@ -36,7 +36,7 @@ const SOON_MS: i32 = 100;
 const AGAIN_MS: i64 = 20_000;
 
 /// Partitions by the ids of their topics.
-pub(crate) type Parts = BTreeMap<Uuid, BTreeSet<i32>>;
+pub(crate) type Parts = super::modern::Parts<Uuid>;
 
 /// What a group needs to know of the broker.
 pub(super) struct Around<'a> {

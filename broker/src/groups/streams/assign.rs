@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::tasks::{Task, Wanted};
+use super::tasks::{Role, Task, Wanted, tasks_in};
 use super::topology::Part;
 use loglane_protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -34,20 +34,20 @@ pub(super) fn assign(
     let (active, stateful) = (tasks(&|_| true), tasks(&|part| part.is_stateful));
     let total = active.len() + stateful.len() * standbys;
     let mut shares = Shares::new(workers, active.len(), total);
-    let (was_active, was_standby) = (who_had(workers, false), who_had(workers, true));
+    let (was_active, was_standby) =
+        (who_had(workers, Role::Active), who_had(workers, Role::Standby));
     shares.assign_active(active, &was_active, &was_standby);
     if standbys > 0 {
         shares.assign_standby(stateful, standbys, &was_active, &was_standby);
     }
-    shares.wanted
+    shares.wanted.into_iter().map(|(wanted, _)| wanted).collect()
 }
 
 /// The workers that had a task, by their places.
-fn who_had<'a>(workers: &[Worker<'a>], as_standby: bool) -> HashMap<&'a Task, Vec<usize>> {
-    let mut had: HashMap<&Task, Vec<usize>> = HashMap::new();
+fn who_had(workers: &[Worker<'_>], role: Role) -> HashMap<Task, Vec<usize>> {
+    let mut had: HashMap<Task, Vec<usize>> = HashMap::new();
     for (place, worker) in workers.iter().enumerate() {
-        let tasks = if as_standby { &worker.before.standby } else { &worker.before.active };
-        tasks.iter().for_each(|task| had.entry(task).or_default().push(place));
+        tasks_in(worker.before, role).for_each(|task| had.entry(task).or_default().push(place));
     }
     had
 }
@@ -74,7 +74,8 @@ impl Quota {
 }
 
 struct Shares {
-    wanted: Vec<Wanted>,
+    /// The tasks of each worker, and their number.
+    wanted: Vec<(Wanted, usize)>,
     /// The process of each worker.
     process_of: Vec<usize>,
     processes: Vec<Process>,
@@ -104,7 +105,7 @@ impl Shares {
             }
         }
         Shares {
-            wanted: vec![Wanted::default(); workers.len()],
+            wanted: vec![(Wanted::new(), 0); workers.len()],
             process_of,
             processes,
             of_active: Quota::new(active, workers.len()),
@@ -115,8 +116,8 @@ impl Shares {
     fn assign_active(
         &mut self,
         mut tasks: Vec<Task>,
-        was_active: &HashMap<&Task, Vec<usize>>,
-        was_standby: &HashMap<&Task, Vec<usize>>,
+        was_active: &HashMap<Task, Vec<usize>>,
+        was_standby: &HashMap<Task, Vec<usize>>,
     ) {
         // Tasks of one partition stay together.
         tasks.sort_by(|(a, one), (b, other)| (one, a).cmp(&(other, b)));
@@ -143,8 +144,8 @@ impl Shares {
         &mut self,
         mut tasks: Vec<Task>,
         count: usize,
-        was_active: &HashMap<&Task, Vec<usize>>,
-        was_standby: &HashMap<&Task, Vec<usize>>,
+        was_active: &HashMap<Task, Vec<usize>>,
+        was_standby: &HashMap<Task, Vec<usize>>,
     ) {
         tasks.sort_by(|(a, one), (b, other)| (other, b).cmp(&(one, a)));
         let mut left = Vec::new();
@@ -172,9 +173,9 @@ impl Shares {
     }
 
     fn give(&mut self, worker: usize, task: &Task, is_active: bool) {
-        if let Some(wanted) = self.wanted.get_mut(worker) {
-            let role = if is_active { &mut wanted.active } else { &mut wanted.standby };
-            role.insert(task.clone());
+        if let Some((wanted, count)) = self.wanted.get_mut(worker) {
+            let role = if is_active { Role::Active } else { Role::Standby };
+            *count += usize::from(wanted.entry((role, task.0.clone())).or_default().insert(task.1));
         }
         let process = self.process_of.get(worker).copied().unwrap_or_default();
         if let Some(process) = self.processes.get_mut(process) {
@@ -189,7 +190,7 @@ impl Shares {
 
     /// How many tasks a worker has.
     fn busy(&self, worker: usize) -> usize {
-        self.wanted.get(worker).map_or(0, |wanted| wanted.active.len() + wanted.standby.len())
+        self.wanted.get(worker).map_or(0, |(_, count)| *count)
     }
 
     /// The tasks of a process for each of its workers, in parts of a million.
@@ -245,19 +246,27 @@ mod tests {
         });
         let shares = assign(&workers.collect::<Vec<_>>(), parts, standbys);
         let tasks: usize = parts.values().map(|part| part.tasks.unsigned_abs() as usize).sum();
-        let active: BTreeSet<_> = shares.iter().flat_map(|share| &share.active).collect();
-        assert_eq!(active.len(), tasks, "each task has one worker");
-        assert_eq!(shares.iter().map(|share| share.active.len()).sum::<usize>(), tasks);
+        let all: BTreeSet<_> = shares.iter().flat_map(active).collect();
+        assert_eq!(all.len(), tasks, "each task has one worker");
+        assert_eq!(shares.iter().map(|share| active(share).len()).sum::<usize>(), tasks);
         for (share, process) in shares.iter().zip(&processes) {
             let others = shares.iter().zip(&processes).filter(|(_, other)| *other == process);
-            let active: Vec<_> = others.flat_map(|(share, _)| &share.active).collect();
-            assert!(share.standby.iter().all(|task| !active.contains(&task)), "twice in a process");
+            let all: Vec<_> = others.flat_map(|(share, _)| active(share)).collect();
+            assert!(standby(share).iter().all(|task| !all.contains(task)), "twice in a process");
         }
         shares
     }
 
+    fn active(share: &Wanted) -> BTreeSet<Task> {
+        tasks_in(share, Role::Active).collect()
+    }
+
+    fn standby(share: &Wanted) -> BTreeSet<Task> {
+        tasks_in(share, Role::Standby).collect()
+    }
+
     fn counts(shares: &[Wanted]) -> Vec<(usize, usize)> {
-        shares.iter().map(|share| (share.active.len(), share.standby.len())).collect()
+        shares.iter().map(|share| (active(share).len(), standby(share).len())).collect()
     }
 
     #[test]
@@ -273,7 +282,7 @@ mod tests {
         let kept = more
             .iter()
             .zip(&first)
-            .map(|(now, before)| now.active.intersection(&before.active).count());
+            .map(|(now, before)| active(now).intersection(&active(before)).count());
         assert!(kept.sum::<usize>() >= 6, "nobody loses more than it has to: {more:?}");
         // Two threads of one process have twice the work of one.
         assert_eq!(
@@ -286,15 +295,15 @@ mod tests {
     fn standby_tasks_are_in_other_processes_and_become_active_when_a_worker_leaves() {
         let parts = parts(&[("0", 4, false), ("1", 4, true)]);
         let first = again(&["a", "b"], &[], &parts, 1);
-        assert_eq!(first.iter().map(|share| share.standby.len()).sum::<usize>(), 4);
+        assert_eq!(first.iter().map(|share| standby(share).len()).sum::<usize>(), 4);
         let stateful =
-            |share: &Wanted| share.active.iter().filter(|(part, _)| part.as_str() == "1").count();
-        assert_eq!(first[0].standby.len(), stateful(&first[1]));
+            |share: &Wanted| active(share).iter().filter(|(part, _)| part.as_str() == "1").count();
+        assert_eq!(standby(&first[0]).len(), stateful(&first[1]));
         assert_eq!(again(&["a", "b"], &first, &parts, 1), first);
         let alone = again(&["a"], &first, &parts, 1);
         assert_eq!(counts(&alone), [(8, 0)]);
         // As many copies as there are processes for.
         let many = again(&["a", "b", "c", "c"], &[], &parts, 5);
-        assert_eq!(many.iter().map(|share| share.standby.len()).sum::<usize>(), 8);
+        assert_eq!(many.iter().map(|share| standby(share).len()).sum::<usize>(), 8);
     }
 }

@@ -1,12 +1,12 @@
-//! A group as tools see it, and who may commit its offsets.
+//! A group as tools see it.
 
 #![forbid(unsafe_code)]
 
 use super::super::classic::Committer;
-use super::member::Member;
-use super::tasks::{Task, by_part};
+use super::tasks::{Member, Role, Wanted, to_lists};
 use super::topology::reader_of;
-use super::{Code, Refusal, StreamsGroup, unknown};
+use super::{Code, StreamsGroup};
+use crate::groups::modern::parts_of;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::GroupId;
 use loglane_protocol::messages::streams_group_describe_response::{
@@ -19,12 +19,11 @@ impl StreamsGroup {
     pub(in crate::groups) fn state(&self) -> &'static str {
         let target_epoch = self.target.assignment_epoch;
         let topology_epoch = self.topology.as_ref().map(|topology| topology.epoch);
-        let is_there = |member: &Member| member.current.is_at(target_epoch);
         match () {
             () if self.members.is_empty() => "Empty",
             () if topology_epoch != Some(self.value.validated_topology_epoch) => "NotReady",
             () if self.value.epoch > target_epoch => "Assigning",
-            () if self.members.values().all(is_there) => "Stable",
+            () if self.members.are_reconciled(target_epoch) => "Stable",
             () => "Reconciling",
         }
     }
@@ -92,20 +91,6 @@ impl StreamsGroup {
         topology.is_some_and(|topology| reader_of(topology, topic).is_some())
     }
 
-    /// Whether they may commit. Without a member they may if nobody is in the group, or in a transaction.
-    pub(in crate::groups) fn check_commit(&self, by: &Committer<'_>) -> Result<(), Code> {
-        let is_nobody = by.member_id.is_empty() && by.instance.is_none();
-        if by.generation < 0 && (self.is_empty() || by.is_transactional && is_nobody) {
-            return Ok(());
-        }
-        let member = self.members.get(by.member_id).ok_or(Code::UnknownMemberId)?;
-        match by.generation <= member.current.epoch {
-            _ if !by.knows_epochs => Err(Code::UnsupportedVersion),
-            true => Ok(()),
-            false => Err(Code::StaleMemberEpoch),
-        }
-    }
-
     /// Whether they may commit for a partition: a member that has not heard of its new epoch yet may for all that it had before.
     pub(in crate::groups) fn check_partition(
         &self,
@@ -113,27 +98,12 @@ impl StreamsGroup {
         topic: &str,
         partition: i32,
     ) -> Result<(), Code> {
-        let Some(Member { current, .. }) = self.members.get(by.member_id) else { return Ok(()) };
-        if by.generation == current.epoch {
-            return Ok(());
-        }
-        let part = self.topology.as_ref().and_then(|topology| reader_of(topology, topic));
-        let task = part.map(|part| (part.subtopology_id.clone(), partition));
-        let mut held = [&current.assigned.active, &current.revoking.active].into_iter();
-        match task.and_then(|task| held.find_map(|held| held.get(&task))) {
-            Some(since) if *since <= by.generation => Ok(()),
-            _ => Err(Code::StaleMemberEpoch),
-        }
-    }
-
-    /// Whether a member may fetch offsets.
-    pub(in crate::groups) fn check_epoch(&self, id: &StrBytes, epoch: i32) -> Result<(), Refusal> {
-        let Some(Member { current, .. }) = self.members.get(id) else { return Err(unknown(id)) };
-        if current.epoch == epoch {
-            return Ok(());
-        }
-        let message = format!("the member is in epoch {}, not in {epoch}", current.epoch);
-        Err(Refusal { code: Code::StaleMemberEpoch, message })
+        let part = || reader_of(self.topology.as_ref()?, topic);
+        self.members.check_partition(
+            by,
+            || Some((Role::Active, part()?.subtopology_id.clone())),
+            partition,
+        )
     }
 }
 
@@ -157,17 +127,16 @@ fn described(id: &StrBytes, member: &Member) -> DescribedMember {
         .with_process_id(profile.process_id.clone())
         .with_user_endpoint(endpoint)
         .with_client_tags(tags.collect())
-        .with_assignment(assignment(current.assigned.each().map(|tasks| parts(tasks.keys()))))
-        .with_target_assignment(assignment(target.each().map(parts)))
+        .with_assignment(assignment(&parts_of(&current.assigned)))
+        .with_target_assignment(assignment(target))
 }
 
-fn parts<'a>(tasks: impl IntoIterator<Item = &'a Task>) -> Vec<TaskIds> {
-    by_part(tasks, |part, partitions| {
-        TaskIds::default().with_subtopology_id(part).with_partitions(partitions)
-    })
-}
-
-fn assignment([active, standby, warmup]: [Vec<TaskIds>; 3]) -> Assignment {
+fn assignment(tasks: &Wanted) -> Assignment {
+    let [active, standby, warmup] = to_lists(tasks, |(_, part), all| {
+        TaskIds::default()
+            .with_subtopology_id(part.clone())
+            .with_partitions(all.iter().copied().collect())
+    });
     Assignment::default()
         .with_active_tasks(active)
         .with_standby_tasks(standby)

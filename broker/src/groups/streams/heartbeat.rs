@@ -2,11 +2,10 @@
 
 #![forbid(unsafe_code)]
 
-use super::member::Current;
-use super::membership::JOIN;
-use super::tasks::{Wanted, by_part, tasks_of};
+use super::tasks::{Current, Role, Wanted, conflicts, from_lists, to_lists};
 use super::topology::{PARTITIONS_MAX, Plan, Status, sources};
-use super::{About, Around, Changes, Code, Refusal, StreamsGroup, unknown};
+use super::{About, Around, Changes, Code, Refusal, StreamsGroup};
+use crate::groups::modern::{JOIN, pairs, parts_of, unknown};
 use bytes::{Bytes, BytesMut};
 use loglane_protocol::messages::create_topics_request::CreatableTopic;
 use loglane_protocol::messages::streams_group_heartbeat_request::{
@@ -24,7 +23,6 @@ use loglane_protocol::messages::{
     StreamsGroupTopologyValue,
 };
 use loglane_protocol::{Message, StrBytes};
-use std::collections::BTreeSet;
 
 /// How often members are to say how far their tasks are, and how far behind a task may be that takes over. These are Kafka's defaults. Like
 /// Kafka 4.4.0 this broker does nothing with what they say.
@@ -69,7 +67,7 @@ impl StreamsGroup {
         }
         let id = super::super::own(id);
         if let Some(replaced) = replaced {
-            self.replace(&replaced, &id, &mut changes);
+            self.members.replace(&replaced, &id, &mut changes);
         }
         let before = self.members.get(&id).map(|member| member.current.clone());
         let is_changed = self.update_profile(&id, beat, &mut changes);
@@ -88,7 +86,16 @@ impl StreamsGroup {
         if let Some(why) = self.share_out(around, &mut changes) {
             said.push(status(Status::AssignmentDelayed, why.to_owned()));
         }
-        self.reconcile(&id, owned.as_ref(), around.now, &mut changes);
+        // No member gets tasks during the initial delay.
+        let nothing = Wanted::new();
+        let target = (self.target.assignment_epoch, self.delay_due_ms.map(|_| &nothing));
+        changes.extend(self.members.reconcile(
+            &id,
+            target,
+            owned.as_ref(),
+            around.now.steady_ms,
+            conflicts,
+        ));
         if request.shutdown_application {
             self.stop(&id);
         }
@@ -227,7 +234,7 @@ impl StreamsGroup {
         mut said: Vec<SaidStatus>,
     ) -> Result<StreamsGroupHeartbeatResponse, Refusal> {
         let Some(member) = self.members.get_mut(id) else { return Err(unknown(id)) };
-        member.session_due_ms = around.now.steady_ms + around.rules.session_timeout_ms;
+        member.renew(around.now.steady_ms, around.rules.session_timeout_ms);
         let (current, has_endpoint) = (&member.current, member.profile.user_endpoint.is_some());
         let mut response = StreamsGroupHeartbeatResponse::default()
             .with_member_id(id.clone())
@@ -239,13 +246,14 @@ impl StreamsGroup {
             || before.is_none_or(|before| before.assigned != current.assigned);
         // A member with its previous epoch, or with other tasks than it was given, may have missed an answer.
         let has_missed = before.is_some_and(|before| before.epoch != request.member_epoch)
-            || owned.is_some_and(|owned| !current.assigned.is_same_as(owned));
+            || owned.is_some_and(|owned| parts_of(&current.assigned) != *owned);
         if is_new || has_missed {
-            let [active, standby, warmup] = current.assigned.each().map(|tasks| {
-                Some(by_part(tasks.keys(), |part, partitions| {
-                    TaskIds::default().with_subtopology_id(part).with_partitions(partitions)
-                }))
-            });
+            let [active, standby, warmup] = to_lists(&current.assigned, |(_, part), all| {
+                TaskIds::default()
+                    .with_subtopology_id(part.clone())
+                    .with_partitions(all.keys().copied().collect())
+            })
+            .map(Some);
             response = response
                 .with_active_tasks(active)
                 .with_standby_tasks(standby)
@@ -270,15 +278,14 @@ impl StreamsGroup {
     /// Where the state of each partition can be asked for.
     fn endpoints(&self, around: &Around<'_>) -> Vec<EndpointToPartitions> {
         let topology = self.topology.iter().flat_map(|topology| &topology.subtopologies);
-        let topics_of = |tasks: BTreeSet<&super::Task>| -> Vec<TopicPartition> {
+        let topics_of = |current: &Current, role: Role| -> Vec<TopicPartition> {
             let parts =
                 topology.clone().flat_map(|part| sources(part).map(move |topic| (part, topic)));
             let topics = parts.filter_map(|(part, topic)| {
                 let (_, count) = (around.topic)(topic)?;
-                let own = tasks
-                    .iter()
-                    .filter(|(id, number)| *id == part.subtopology_id && *number < count);
-                let partitions: Vec<i32> = own.map(|(_, number)| *number).collect();
+                let own = current.assigned.get(&(role, part.subtopology_id.clone()))?;
+                let partitions: Vec<i32> =
+                    own.range(..count).map(|(partition, _)| *partition).collect();
                 let found = TopicPartition::default().with_topic(topic.clone().into());
                 (!partitions.is_empty()).then(|| found.with_partitions(partitions))
             });
@@ -286,13 +293,13 @@ impl StreamsGroup {
         };
         let endpoints = self.members.values().filter_map(|member| {
             let endpoint = member.profile.user_endpoint.as_ref()?;
-            let assigned = &member.current.assigned;
+
             let endpoint =
                 Endpoint::default().with_host(endpoint.host.clone()).with_port(endpoint.port);
             let known = EndpointToPartitions::default()
                 .with_user_endpoint(endpoint)
-                .with_active_partitions(topics_of(assigned.active.keys().collect()))
-                .with_standby_partitions(topics_of(assigned.standby.keys().collect()));
+                .with_active_partitions(topics_of(&member.current, Role::Active))
+                .with_standby_partitions(topics_of(&member.current, Role::Standby));
             Some(known)
         });
         endpoints.collect()
@@ -308,14 +315,13 @@ fn status(status: Status, detail: String) -> SaidStatus {
 fn owned(request: &StreamsGroupHeartbeatRequest) -> Result<Option<Wanted>, Refusal> {
     let said = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
     let [Some(active), Some(standby), Some(warmup)] = said else { return Ok(None) };
-    let tasks = |parts: &[OwnedTasks]| {
-        if parts.iter().map(|part| part.partitions.len()).sum::<usize>() > PARTITIONS_MAX {
-            let message = format!("no topology has more than {PARTITIONS_MAX} tasks");
-            return Err(Refusal { code: Code::InvalidRequest, message });
-        }
-        Ok(tasks_of(parts.iter().map(|part| (&part.subtopology_id, &part.partitions))))
-    };
-    Ok(Some(Wanted { active: tasks(active)?, standby: tasks(standby)?, warmup: tasks(warmup)? }))
+    let lists = [active, standby, warmup].map(Vec::as_slice);
+    let count = |list: &[OwnedTasks]| list.iter().map(|part| part.partitions.len()).sum::<usize>();
+    if lists.into_iter().any(|list| count(list) > PARTITIONS_MAX) {
+        let message = format!("no topology has more than {PARTITIONS_MAX} tasks");
+        return Err(Refusal { code: Code::InvalidRequest, message });
+    }
+    Ok(Some(from_lists(lists, |_, part| (part.subtopology_id.clone(), part.partitions.clone()))))
 }
 
 /// The topology as the log has it: in the same bytes as the request.
@@ -336,9 +342,8 @@ fn is_same(one: &StreamsGroupTopologyValue, other: &StreamsGroupTopologyValue) -
 /// Nobody can have a task that the topology does not have.
 fn check_tasks(plan: Option<&Plan>, owned: Option<&Wanted>) -> Result<(), Refusal> {
     let Some(plan) = plan.filter(|plan| plan.trouble.is_none()) else { return Ok(()) };
-    let owned = owned.into_iter();
-    for (part, number) in owned.flat_map(|owned| owned.each().into_iter().flatten()) {
-        if plan.parts.get(part).is_none_or(|known| !(0..known.tasks).contains(number)) {
+    for ((_, part), number) in owned.into_iter().flat_map(pairs) {
+        if plan.parts.get(part).is_none_or(|known| !(0..known.tasks).contains(&number)) {
             let message = format!("the topology has no task {part}_{number}");
             return Err(Refusal { code: Code::InvalidRequest, message });
         }

@@ -7,17 +7,16 @@
 //!               plan (topology)            assign                       reconcile
 //! ```
 //!
-//! Nothing here knows the disk, a clock or a connection. A group is changed by its records alone: each change is written as a record, and
-//! read from it, so that a restart finds what was there.
+//! Nothing here knows the disk, a clock or a connection. Each call returns the records that the log needs to follow it.
 
 #![forbid(unsafe_code)]
 
 mod assign;
 mod describe;
 mod heartbeat;
-mod member;
+
 mod membership;
-mod reconcile;
+
 mod records;
 mod replay;
 mod tasks;
@@ -29,19 +28,20 @@ pub(super) use heartbeat::{Beat, Beaten};
 pub(super) use records::About;
 
 use super::Code;
-use super::consumer::{Refusal, State};
+use super::consumer::Refusal;
+use super::modern::Members;
 use crate::clock::{LastUse, Now};
 use crate::configs::StreamsRules;
 use assign::Worker;
 use loglane::Uuid;
 use loglane_protocol::messages::{
-    StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue, StreamsGroupTopologyValue,
+    StreamsGroupMemberMetadataValue, StreamsGroupMetadataValue,
+    StreamsGroupTargetAssignmentMetadataValue, StreamsGroupTopologyValue,
 };
 use loglane_protocol::{Message, StrBytes};
-use member::Member;
-use membership::unknown;
+
 use std::collections::BTreeMap;
-use tasks::{Roles, Task, Wanted};
+
 use topology::Plan;
 
 /// Records to write.
@@ -65,7 +65,7 @@ pub(super) struct StreamsGroup {
     value: StreamsGroupMetadataValue,
     target: StreamsGroupTargetAssignmentMetadataValue,
     topology: Option<StreamsGroupTopologyValue>,
-    members: BTreeMap<StrBytes, Member>,
+    pub(super) members: Members<StreamsGroupMemberMetadataValue>,
     /// What the topics make of the topology, and the version of all topics for which this was found out.
     plan: Option<(u64, Plan)>,
     /// When the target was made.
@@ -85,7 +85,7 @@ impl Default for StreamsGroup {
             target: StreamsGroupTargetAssignmentMetadataValue::default()
                 .with_assignment_epoch(FIRST),
             topology: None,
-            members: BTreeMap::new(),
+            members: Members::default(),
             plan: None,
             made: None,
             delay_due_ms: None,
@@ -105,11 +105,6 @@ impl StreamsGroup {
         let value = records::write(value);
         self.replay(about.clone(), Some(&value));
         changes.push((about, Some(value)));
-    }
-
-    fn remove(&mut self, about: About, changes: &mut Changes) {
-        self.replay(about.clone(), None);
-        changes.push((about, None));
     }
 
     /// Starts a new epoch, with what was found out about the topics.
@@ -156,49 +151,5 @@ impl StreamsGroup {
         self.put(About::TargetEpoch, &target, changes);
         self.made = Some(around.now.into());
         None
-    }
-
-    /// Brings a member one step nearer to its target. `owned` is what it says that it has.
-    fn reconcile(
-        &mut self,
-        id: &StrBytes,
-        owned: Option<&Wanted>,
-        now: Now,
-        changes: &mut Changes,
-    ) {
-        let Some(member) = self.members.get(id) else { return };
-        let nothing = Wanted::default();
-        let target = if self.delay_due_ms.is_some() { &nothing } else { &member.target };
-        let others =
-            || self.members.iter().filter(|(other, _)| *other != id).map(|(_, other)| other);
-        let holds = |other: &Member, task: &Task| {
-            let current = &other.current;
-            current.assigned.has_in_any_role(task) || current.revoking.has_in_any_role(task)
-        };
-        // A process has one directory for the state of a task.
-        let is_in_process = |task: &Task| {
-            let process = &member.profile.process_id;
-            others().any(|other| other.profile.process_id == *process && holds(other, task))
-        };
-        let is_active = |task: &Task| {
-            others().any(|other| {
-                let current = &other.current;
-                let mut held = [&current.assigned, &current.revoking].into_iter();
-                held.any(|held| held.active.contains_key(task))
-            }) || is_in_process(task)
-        };
-        let is_taken: Roles<&dyn Fn(&Task) -> bool> =
-            Roles { active: &is_active, standby: &is_in_process, warmup: &is_in_process };
-        let target = (self.target.assignment_epoch, target);
-        let next = reconcile::step(&member.current, target, owned, &is_taken);
-        if member.current == next {
-            return;
-        }
-        let due_ms = now.steady_ms + member.patience_ms();
-        let is_awaited = next.state == State::Unrevoked;
-        self.put(About::Current(id.clone()), &next.to_value(), changes);
-        if let Some(member) = self.members.get_mut(id) {
-            member.act_due_ms = is_awaited.then_some(due_ms);
-        }
     }
 }

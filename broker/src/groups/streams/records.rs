@@ -12,19 +12,19 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::consumer::State;
+use super::super::modern::{Held, Protocol, State, with_epochs};
 use super::super::recorded::Subject;
 pub(super) use super::super::recorded::write;
-use super::member::Current;
-use super::tasks::{Held, Task, Wanted, by_part, tasks_of};
+use super::tasks::{Current, Key, Role, Wanted, from_lists, to_lists};
 pub(super) use crate::coordinator::read_value as read;
+use bytes::Bytes;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::streams_group_current_member_assignment_value::TaskIds as HeldTasks;
 use loglane_protocol::messages::streams_group_target_assignment_member_value::TaskIds as WantedTasks;
 use loglane_protocol::messages::{
-    StreamsGroupCurrentMemberAssignmentValue, StreamsGroupTargetAssignmentMemberValue,
+    StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
+    StreamsGroupTargetAssignmentMemberValue,
 };
-use std::collections::{BTreeMap, BTreeSet};
 
 /// What a record of a streams group is about.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -62,89 +62,93 @@ impl Subject for About {
     }
 }
 
-pub(super) fn from_target(value: &StreamsGroupTargetAssignmentMemberValue) -> Wanted {
-    let tasks = |parts: &Vec<WantedTasks>| {
-        tasks_of(parts.iter().map(|part| (&part.subtopology_id, &part.partitions)))
-    };
-    Wanted {
-        active: tasks(&value.active_tasks),
-        standby: tasks(&value.standby_tasks),
-        warmup: tasks(&value.warmup_tasks),
+impl Protocol for StreamsGroupMemberMetadataValue {
+    type Key = Key;
+    type About = About;
+    const RECORDS: [fn(StrBytes) -> About; 3] = [About::Profile, About::Target, About::Current];
+
+    fn write(&self) -> Bytes {
+        write(self)
     }
+
+    fn write_target(target: &Wanted) -> Bytes {
+        write(&to_target(target))
+    }
+
+    fn write_current(current: &Current) -> Bytes {
+        let lists = |held: &Held<Key>| {
+            to_lists(held, |key, all| HeldTasks {
+                subtopology_id: key.1.clone(),
+                partitions: all.keys().copied().collect(),
+                assignment_epochs: Some(
+                    all.values().copied().filter(|_| Self::has_epochs(key)).collect(),
+                ),
+            })
+        };
+        let [active_tasks, standby_tasks, warmup_tasks] = lists(&current.assigned);
+        let [active, standby, warmup] = lists(&current.revoking);
+        write(&StreamsGroupCurrentMemberAssignmentValue {
+            member_epoch: current.epoch,
+            previous_member_epoch: current.previous_epoch,
+            state: current.state as i8,
+            active_tasks,
+            standby_tasks,
+            warmup_tasks,
+            active_tasks_pending_revocation: active,
+            standby_tasks_pending_revocation: standby,
+            warmup_tasks_pending_revocation: warmup,
+        })
+    }
+
+    fn instance(&self) -> Option<&StrBytes> {
+        self.instance_id.as_ref()
+    }
+
+    fn rebalance_timeout_ms(&self) -> i32 {
+        self.rebalance_timeout_ms
+    }
+
+    fn has_epochs((role, _): &Key) -> bool {
+        *role == Role::Active
+    }
+}
+
+pub(super) fn from_target(value: &StreamsGroupTargetAssignmentMemberValue) -> Wanted {
+    from_lists([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks], |_, part| {
+        (part.subtopology_id.clone(), part.partitions.clone())
+    })
 }
 
 pub(super) fn to_target(wanted: &Wanted) -> StreamsGroupTargetAssignmentMemberValue {
-    let parts = |tasks: &BTreeSet<Task>| {
-        by_part(tasks, |part, partitions| {
-            WantedTasks::default().with_subtopology_id(part).with_partitions(partitions)
-        })
-    };
-    StreamsGroupTargetAssignmentMemberValue::default()
-        .with_active_tasks(parts(&wanted.active))
-        .with_standby_tasks(parts(&wanted.standby))
-        .with_warmup_tasks(parts(&wanted.warmup))
+    let [active_tasks, standby_tasks, warmup_tasks] = to_lists(wanted, |(_, part), all| {
+        WantedTasks { subtopology_id: part.clone(), partitions: all.iter().copied().collect() }
+    });
+    StreamsGroupTargetAssignmentMemberValue { active_tasks, standby_tasks, warmup_tasks }
 }
 
-impl Current {
-    /// `None` if the member is in a state that is not known: it has to join again.
-    pub(super) fn from_value(value: &StreamsGroupCurrentMemberAssignmentValue) -> Option<Current> {
-        let held = |[active, standby, warmup]: [&[HeldTasks]; 3]| Held {
-            active: held(active, Some(value.member_epoch)),
-            standby: held(standby, None),
-            warmup: held(warmup, None),
+/// `None` if the member is in a state that is not known: it has to join again.
+pub(super) fn from_current(value: &StreamsGroupCurrentMemberAssignmentValue) -> Option<Current> {
+    let read = |role, part: &HeldTasks| {
+        let (epochs, member_epoch) = match role {
+            Role::Active => (part.assignment_epochs.as_deref(), value.member_epoch),
+            Role::Standby | Role::Warmup => (None, 0),
         };
-        Some(Current {
-            epoch: value.member_epoch,
-            previous_epoch: value.previous_member_epoch,
-            state: State::from_number(value.state)?,
-            assigned: held([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks]),
-            revoking: held([
-                &value.active_tasks_pending_revocation,
-                &value.standby_tasks_pending_revocation,
-                &value.warmup_tasks_pending_revocation,
-            ]),
-        })
-    }
-
-    pub(super) fn to_value(&self) -> StreamsGroupCurrentMemberAssignmentValue {
-        StreamsGroupCurrentMemberAssignmentValue::default()
-            .with_member_epoch(self.epoch)
-            .with_previous_member_epoch(self.previous_epoch)
-            .with_state(self.state.number())
-            .with_active_tasks(parts(&self.assigned.active, true))
-            .with_standby_tasks(parts(&self.assigned.standby, false))
-            .with_warmup_tasks(parts(&self.assigned.warmup, false))
-            .with_active_tasks_pending_revocation(parts(&self.revoking.active, true))
-            .with_standby_tasks_pending_revocation(parts(&self.revoking.standby, false))
-            .with_warmup_tasks_pending_revocation(parts(&self.revoking.warmup, false))
-    }
-}
-
-/// Versions before 4.3 did not write since when a member has a task: it has it in its epoch. Tasks that are not active have none.
-fn held(parts: &[HeldTasks], member_epoch: Option<i32>) -> BTreeMap<Task, i32> {
-    let mut held = BTreeMap::new();
-    for part in parts {
-        let epochs = part.assignment_epochs.as_ref();
-        let epochs = epochs.filter(|epochs| epochs.len() == part.partitions.len());
-        for (place, partition) in part.partitions.iter().enumerate() {
-            let known = epochs.and_then(|epochs| epochs.get(place)).copied();
-            let epoch = member_epoch.map_or(0, |epoch| known.unwrap_or(epoch));
-            held.insert((part.subtopology_id.clone(), *partition), epoch);
-        }
-    }
-    held
-}
-
-fn parts(held: &BTreeMap<Task, i32>, has_epochs: bool) -> Vec<HeldTasks> {
-    by_part(held.keys(), |part, partitions| {
-        let epochs = has_epochs.then(|| {
-            let epochs = partitions.iter().map(|number| held.get(&(part.clone(), *number)));
-            epochs.map(|epoch| epoch.copied().unwrap_or_default()).collect()
-        });
-        HeldTasks::default()
-            .with_subtopology_id(part)
-            .with_partitions(partitions)
-            .with_assignment_epochs(Some(epochs.unwrap_or_default()))
+        (part.subtopology_id.clone(), with_epochs(&part.partitions, epochs, member_epoch))
+    };
+    let revoking: [&[_]; 3] = [
+        &value.active_tasks_pending_revocation,
+        &value.standby_tasks_pending_revocation,
+        &value.warmup_tasks_pending_revocation,
+    ];
+    Some(Current {
+        epoch: value.member_epoch,
+        previous_epoch: value.previous_member_epoch,
+        state: State::from_code(value.state)?,
+        assigned: from_lists(
+            [&value.active_tasks, &value.standby_tasks, &value.warmup_tasks],
+            read,
+        ),
+        revoking: from_lists(revoking, read),
     })
 }
 
@@ -155,8 +159,8 @@ mod tests {
     use crate::fields::from_hex as bytes;
     use loglane_protocol::Message;
     use loglane_protocol::messages::{
-        StreamsGroupMemberMetadataValue, StreamsGroupMetadataValue,
-        StreamsGroupTargetAssignmentMetadataValue, StreamsGroupTopologyValue,
+        StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
+        StreamsGroupTopologyValue,
     };
 
     /// What the classes of Kafka 4.3.1 write.
@@ -183,25 +187,23 @@ mod tests {
         assert_eq!((target.assignment_epoch, target.assignment_timestamp), (7, 9));
         assert_eq!(again::<StreamsGroupMemberMetadataValue>(MEMBER).process_id.as_str(), "p");
         assert_eq!(again::<StreamsGroupTopologyValue>(TOPOLOGY).subtopologies.len(), 1);
-        let task = |part: &str, number| (StrBytes::from_string(part.to_owned()), number);
+        let (active, standby) = ((Role::Active, "0".into()), (Role::Standby, "1".into()));
 
         let wanted = from_target(&again(TARGET));
-        let [active, standby] = [&wanted.active, &wanted.standby];
-        assert_eq!(active, &[task("0", 0), task("0", 2)].into());
-        assert_eq!(standby, &[task("1", 1)].into());
+        assert_eq!(wanted, [(active.clone(), [0, 2].into()), (standby, [1].into())].into());
         assert_eq!(write(&to_target(&wanted)), bytes(TARGET));
 
-        let current = Current::from_value(&again(CURRENT)).unwrap();
+        let current = from_current(&again(CURRENT)).unwrap();
         assert_eq!(
             (current.epoch, current.previous_epoch, current.state),
             (7, 6, State::Unrevoked)
         );
-        assert_eq!(current.assigned.active, [(task("0", 0), 5), (task("0", 2), 7)].into());
-        assert_eq!(current.revoking.active, [(task("0", 1), 3)].into());
-        assert_eq!(write(&current.to_value()), bytes(CURRENT));
+        assert_eq!(current.assigned[&active], [(0, 5), (2, 7)].into());
+        assert_eq!(current.revoking[&active], [(1, 3)].into());
+        assert_eq!(StreamsGroupMemberMetadataValue::write_current(&current), bytes(CURRENT));
         // A member in a state that came later has to join again.
         let later = again::<StreamsGroupCurrentMemberAssignmentValue>(CURRENT).with_state(9);
-        assert_eq!(Current::from_value(&later), None);
+        assert_eq!(from_current(&later), None);
     }
 
     #[test]

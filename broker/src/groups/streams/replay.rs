@@ -2,10 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::consumer::State;
 use super::super::recorded::Recorded;
-use super::member::{Current, Member};
-use super::records::{self, from_target, read, write};
+
+use super::records::{from_current, from_target, read, write};
 use super::{About, Around, Changes, StreamsGroup};
 use crate::clock::LastUse;
 
@@ -31,7 +30,7 @@ impl StreamsGroup {
                 (member.target, member.has_target) = (target, true);
             }
             About::Current(id) => {
-                let current = Current::from_value(&read(value)?)?;
+                let current = from_current(&read(value)?)?;
                 self.members.entry(id).or_default().current = current;
             }
         }
@@ -53,12 +52,7 @@ impl StreamsGroup {
 
     /// The group was just loaded. Its members have one session to show that they are still there.
     pub(in crate::groups) fn expect_members(&mut self, around: &Around<'_>) {
-        let now_ms = around.now.steady_ms;
-        for member in self.members.values_mut() {
-            member.session_due_ms = now_ms + around.rules.session_timeout_ms;
-            let is_awaited = member.current.state == State::Unrevoked;
-            member.act_due_ms = is_awaited.then(|| now_ms + member.patience_ms());
-        }
+        self.members.expect(around.now.steady_ms, around.rules.session_timeout_ms);
     }
 
     /// Tombstones for all of it.
@@ -79,23 +73,12 @@ impl Recorded for StreamsGroup {
             (About::TargetEpoch, Some(write(&self.target))),
         ];
         all.extend(self.topology.iter().map(|topology| (About::Topology, Some(write(topology)))));
-        for (id, member) in &self.members {
-            let Member { profile, current, target, .. } = member;
-            all.push((About::Profile(id.clone()), Some(write(profile))));
-            all.push((About::Target(id.clone()), Some(write(&records::to_target(target)))));
-            all.push((About::Current(id.clone()), Some(write(&current.to_value()))));
-        }
+        all.extend(self.members.records());
         all
     }
 
     fn go_on_from(&mut self, before: StreamsGroup) {
-        for (id, before) in &before.members {
-            let Some(member) = self.members.get_mut(id) else { continue };
-            member.session_due_ms = before.session_due_ms;
-            if member.current == before.current {
-                member.act_due_ms = before.act_due_ms;
-            }
-        }
+        self.members.go_on_from(&before.members);
         // Without its plan the group must not share out tasks when the delay is over.
         if self.topology == before.topology {
             (self.plan, self.delay_due_ms) = (before.plan, before.delay_due_ms);

@@ -1,89 +1,81 @@
-//! Tasks of a topology, and who has them in which role.
+//! The tasks of a topology, and the roles in which members have them (Kafka's `TasksTuple`).
 
 #![forbid(unsafe_code)]
 
+use crate::groups::modern;
 use loglane_protocol::StrBytes;
-use std::collections::{BTreeMap, BTreeSet};
+use loglane_protocol::messages::StreamsGroupMemberMetadataValue;
+use std::collections::BTreeMap;
 
-/// A part of a topology on one partition of its topics.
+/// A subtopology on one partition of its topics.
 pub(super) type Task = (StrBytes, i32);
+/// A role and a subtopology. Its partitions are tasks.
+pub(in crate::groups) type Key = (Role, StrBytes);
+/// Tasks in their roles. No key is without partitions.
+pub(super) type Wanted = modern::Parts<Key>;
+pub(super) type Current = modern::Current<Key>;
+/// A thread of an application.
+pub(super) type Member = modern::Member<StreamsGroupMemberMetadataValue>;
 
-/// One of something for each role in which a member may have tasks.
-#[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(super) struct Roles<T> {
-    /// It processes records.
-    pub(super) active: T,
-    /// It follows the state of the active one, to take its place.
-    pub(super) standby: T,
-    /// It builds up the state, to get the task when it has caught up.
-    pub(super) warmup: T,
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+pub(in crate::groups) enum Role {
+    /// The task processes records.
+    #[default]
+    Active,
+    /// It replicates the state of the active task, to take its place.
+    Standby,
+    /// It restores the state, to become active when it has caught up.
+    Warmup,
 }
 
-/// Tasks that a member should have.
-pub(super) type Wanted = Roles<BTreeSet<Task>>;
+/// The order of the lists in messages.
+const ROLES: [Role; 3] = [Role::Active, Role::Standby, Role::Warmup];
 
-/// Tasks that a member has. Active ones have the epoch in which the member got them, the others 0.
-pub(super) type Held = Roles<BTreeMap<Task, i32>>;
-
-impl<T> Roles<T> {
-    pub(super) fn each(&self) -> [&T; 3] {
-        [&self.active, &self.standby, &self.warmup]
-    }
-
-    pub(super) fn each_mut(&mut self) -> [&mut T; 3] {
-        [&mut self.active, &mut self.standby, &mut self.warmup]
-    }
+/// Makes a message's list for each role. `make` gets a subtopology and its partitions.
+pub(super) fn to_lists<P, T>(
+    tasks: &BTreeMap<Key, P>,
+    make: impl Fn(&Key, &P) -> T,
+) -> [Vec<T>; 3] {
+    ROLES.map(|role| {
+        tasks.iter().filter(|(key, _)| key.0 == role).map(|(key, all)| make(key, all)).collect()
+    })
 }
 
-impl Held {
-    pub(super) fn is_empty(&self) -> bool {
-        self.each().into_iter().all(BTreeMap::is_empty)
-    }
-
-    /// Whether some task is among these in the same role.
-    pub(super) fn is_any_in(&self, wanted: &Wanted) -> bool {
-        let mut roles = self.each().into_iter().zip(wanted.each());
-        roles.any(|(held, wanted)| held.keys().any(|task| wanted.contains(task)))
-    }
-
-    /// Whether all these tasks are among those held in the same role.
-    pub(super) fn has_all(&self, wanted: &Wanted) -> bool {
-        let mut roles = self.each().into_iter().zip(wanted.each());
-        roles.all(|(held, wanted)| wanted.iter().all(|task| held.contains_key(task)))
-    }
-
-    pub(super) fn is_same_as(&self, wanted: &Wanted) -> bool {
-        self.each().into_iter().zip(wanted.each()).all(|(held, wanted)| held.keys().eq(wanted))
-    }
-
-    pub(super) fn has_in_any_role(&self, task: &Task) -> bool {
-        self.each().into_iter().any(|held| held.contains_key(task))
-    }
-}
-
-/// Tasks as messages have them: the numbers of partitions for each part of the topology.
-pub(super) fn by_part<'a, T>(
-    tasks: impl IntoIterator<Item = &'a Task>,
-    make: impl Fn(StrBytes, Vec<i32>) -> T,
-) -> Vec<T> {
-    let mut parts: Vec<(StrBytes, Vec<i32>)> = Vec::new();
-    for (part, partition) in tasks {
-        match parts.last_mut() {
-            Some((last, partitions)) if last == part => partitions.push(*partition),
-            _ => parts.push((part.clone(), vec![*partition])),
+/// Reads such lists. `read` returns the subtopology of an item and its partitions.
+pub(super) fn from_lists<T, I: IntoIterator, P: Default + Extend<I::Item>>(
+    lists: [&[T]; 3],
+    read: impl Fn(Role, &T) -> (StrBytes, I),
+) -> BTreeMap<Key, P> {
+    let mut tasks = BTreeMap::<Key, P>::new();
+    for (role, list) in ROLES.into_iter().zip(lists) {
+        for (subtopology, partitions) in list.iter().map(|item| read(role, item)) {
+            let mut partitions = partitions.into_iter().peekable();
+            if partitions.peek().is_some() {
+                tasks.entry((role, subtopology)).or_default().extend(partitions);
+            }
         }
     }
-    parts.into_iter().map(|(part, partitions)| make(part, partitions)).collect()
+    tasks
 }
 
-/// The way back.
-pub(super) fn tasks_of<'a>(
-    parts: impl IntoIterator<Item = (&'a StrBytes, &'a Vec<i32>)>,
-) -> BTreeSet<Task> {
-    let parts = parts.into_iter();
-    parts
-        .flat_map(|(part, partitions)| {
-            partitions.iter().map(move |partition| (part.clone(), *partition))
-        })
-        .collect()
+/// The tasks in one role.
+pub(super) fn tasks_in(tasks: &Wanted, role: Role) -> impl Iterator<Item = Task> {
+    modern::pairs(tasks)
+        .filter(move |(key, _)| key.0 == role)
+        .map(|(key, partition)| (key.1.clone(), partition))
+}
+
+/// Whether another member keeps a task from a member. A task is active once in the group, and a process has it once, since it has one
+/// directory for the state of a task.
+pub(super) fn conflicts(
+    member: &Member,
+    other: &Member,
+    (role, subtopology): &Key,
+    partition: i32,
+) -> bool {
+    let owns = |role| other.current.since(&(role, subtopology.clone()), partition).is_some();
+    match other.profile.process_id == member.profile.process_id {
+        true => ROLES.into_iter().any(owns),
+        false => *role == Role::Active && owns(Role::Active),
+    }
 }

@@ -4,7 +4,7 @@
 
 use super::super::recorded::Recorded;
 use super::heartbeat::{Beat, Beaten};
-use super::tasks::by_part;
+use super::tasks::Task;
 use super::*;
 use bytes::Bytes;
 use loglane_protocol::messages::StreamsGroupHeartbeatRequest;
@@ -30,8 +30,15 @@ struct World {
 #[derive(Default, Debug)]
 struct Client {
     epoch: i32,
-    tasks: Roles<BTreeSet<Task>>,
+    tasks: Roles,
     status: Vec<i8>,
+}
+
+#[derive(Clone, PartialEq, Default, Debug)]
+struct Roles {
+    active: BTreeSet<Task>,
+    standby: BTreeSet<Task>,
+    warmup: BTreeSet<Task>,
 }
 
 fn text(text: &str) -> StrBytes {
@@ -126,7 +133,10 @@ impl World {
             Vec<loglane_protocol::messages::streams_group_heartbeat_response::TaskIds>,
         >| {
             let parts = parts?;
-            Some(tasks::tasks_of(parts.iter().map(|part| (&part.subtopology_id, &part.partitions))))
+            let tasks = parts.iter().flat_map(|part| {
+                part.partitions.iter().map(|partition| (part.subtopology_id.clone(), *partition))
+            });
+            Some(tasks.collect())
         };
         let before = self.clients.remove(request.member_id.as_str()).unwrap_or_default();
         let status = response.status.unwrap_or_default();
@@ -171,11 +181,15 @@ impl World {
     /// The client says what it has, as it does after each change.
     fn beat(&mut self, id: &'static str) -> Result<i32, Code> {
         let Client { epoch, tasks, .. } = &self.clients[id];
-        let [active, standby, warmup] = tasks.each().map(|tasks| {
-            Some(by_part(tasks, |part, partitions| {
-                TaskIds::default().with_subtopology_id(part).with_partitions(partitions)
-            }))
-        });
+        let [active, standby, warmup] =
+            [&tasks.active, &tasks.standby, &tasks.warmup].map(|tasks| {
+                let list = tasks.iter().map(|(part, partition)| {
+                    TaskIds::default()
+                        .with_subtopology_id(part.clone())
+                        .with_partitions(vec![*partition])
+                });
+                Some(list.collect())
+            });
         let request = StreamsGroupHeartbeatRequest::default()
             .with_member_id(text(id))
             .with_member_epoch(*epoch)
@@ -288,9 +302,7 @@ fn an_answer_that_was_lost_costs_nothing_and_another_epoch_everything() {
     assert_eq!(world.beat("a"), Err(Code::FencedMemberEpoch));
     assert_eq!(world.join("a"), Ok(before + 1));
     assert_eq!(world.settle(), [(4, 0)]);
-    let check = |world: &World, epoch| {
-        world.group.check_epoch(&text("a"), epoch).map_err(|refusal| refusal.code)
-    };
+    let check = |world: &World, epoch| world.group.members.check_fetch(&text("a"), epoch);
     assert_eq!(
         (check(&world, before + 1), check(&world, before)),
         (Ok(()), Err(Code::StaleMemberEpoch))

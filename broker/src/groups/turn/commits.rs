@@ -45,8 +45,8 @@ impl Turn<'_> {
         let now = self.now();
         match self.group(id).map(|group| &mut group.members) {
             Some(Members::Classic(group)) => group.check_commit(by, now),
-            Some(Members::Consumer(group)) => group.check_commit(by),
-            Some(Members::Streams(group)) => group.check_commit(by),
+            Some(Members::Consumer(group)) => group.members.check_commit(by),
+            Some(Members::Streams(group)) => group.members.check_commit(by),
             None if by.generation < 0 => Ok(()),
             Some(Members::Share(_)) | None => Err(Code::GroupIdNotFound),
         }
@@ -68,7 +68,9 @@ impl Turn<'_> {
             let topic_id = context.topics.by_name(name).map(|topic| topic.id).unwrap_or_default();
             let checked = match &group.members {
                 Members::Share(_) | Members::Classic(_) => Ok(()),
-                Members::Consumer(group) => group.check_partition(by, &topic_id, *number),
+                Members::Consumer(group) => {
+                    group.members.check_partition(by, || Some(topic_id), *number)
+                }
                 Members::Streams(group) => group.check_partition(by, name, *number),
             };
             if let Err(code) = checked {

@@ -207,11 +207,10 @@ impl Turn<'_> {
         member: &StrBytes,
         epoch: i32,
     ) -> Result<(), Code> {
-        let checked = match self.group(id).map(|group| &group.members) {
-            Some(Members::Consumer(group)) => group.check_epoch(member, epoch),
-            Some(Members::Streams(group)) => group.check_epoch(member, epoch),
+        match self.group(id).map(|group| &group.members) {
+            Some(Members::Consumer(group)) => group.members.check_fetch(member, epoch),
+            Some(Members::Streams(group)) => group.members.check_fetch(member, epoch),
             Some(Members::Classic(_) | Members::Share(_)) | None => Ok(()),
-        };
-        checked.map_err(|refusal| refusal.code)
+        }
     }
 }
