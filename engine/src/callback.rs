@@ -105,6 +105,12 @@ impl EngineId {
     }
 }
 
+/// True if this thread is in a callback of any engine.
+#[cfg(feature = "fault-injection")]
+pub(crate) fn is_within_any() -> bool {
+    WITHIN.with_borrow(|within| !within.is_empty())
+}
+
 /// What a panic says.
 fn message(panic: &(dyn Any + Send)) -> &str {
     match panic.downcast_ref::<&str>() {

@@ -66,6 +66,8 @@ mod poll;
 mod retain;
 mod scrub;
 mod shards;
+#[cfg(feature = "fault-injection")]
+pub mod simulation;
 mod snapshot;
 mod start;
 mod stored;

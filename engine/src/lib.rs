@@ -126,6 +126,9 @@ pub use config::{
     CleanupPolicy, Config, EngineOptions, HighWatermark, PartitionConfig, RetentionClock,
     SettingsChange,
 };
+#[cfg(feature = "fault-injection")]
+#[doc(hidden)]
+pub use engine::simulation;
 pub use engine::{Engine, EngineStat, Polled, RetentionRound};
 pub use error::{CODES, Error, ProducerFault, Result};
 pub use events::{Event, EventKind, EventsRead};

@@ -62,6 +62,8 @@ pub(crate) struct Schedule {
 struct State {
     due: BTreeMap<Job, Duration>,
     stopping: bool,
+    /// A simulation runs the jobs: there is no thread, and rests take no time.
+    is_simulated: bool,
 }
 
 impl State {
@@ -154,7 +156,7 @@ impl Schedule {
         work: impl Fn(Job) -> Option<Duration> + Send + 'static,
     ) -> io::Result<()> {
         let mut thread = self.thread.lock();
-        if thread.is_some() || self.is_stopping() {
+        if thread.is_some() || self.is_stopping() || self.lock().is_simulated {
             return Ok(());
         }
         let schedule = Arc::clone(self);
@@ -168,6 +170,12 @@ impl Schedule {
         Ok(())
     }
 
+    /// Leaves the jobs to a simulation, which calls [`Schedule::run_due`].
+    #[cfg(feature = "fault-injection")]
+    pub(crate) fn simulate(&self) {
+        self.lock().is_simulated = true;
+    }
+
     /// True while it has a thread of its own.
     pub(crate) fn has_thread(&self) -> bool {
         self.thread.lock().is_some()
@@ -175,7 +183,7 @@ impl Schedule {
 
     /// Waits that long; false if it is time to stop.
     pub(crate) fn rest(&self, time: Duration) -> bool {
-        let stops = |state: &mut State| !state.stopping;
+        let stops = |state: &mut State| !state.stopping && !state.is_simulated;
         let waited = self.changed.wait_timeout_while(self.lock(), time, stops);
         !waited.stopping
     }
@@ -187,7 +195,7 @@ impl Schedule {
             self.run_due(work);
             let state = self.lock();
             let now = self.clock.monotonic();
-            if state.stopping || now >= until {
+            if state.stopping || state.is_simulated || now >= until {
                 return !state.stopping;
             }
             let next = state.next().map_or(until, |next| next.min(until));

@@ -34,7 +34,7 @@ mod region;
 mod ring;
 pub mod send;
 mod sigbus;
-#[cfg(test)]
+#[cfg(any(test, feature = "fault-injection"))]
 pub(crate) mod sim;
 #[cfg(test)]
 mod suite;
@@ -295,7 +295,8 @@ pub trait File: Send + Sync + Debug {
     /// The descriptor, for sendfile and splice; none on a simulated disk.
     fn fd(&self) -> Option<BorrowedFd<'_>>;
     /// The number of a simulated disk's file: its lane must know the file behind the trait.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "fault-injection"))]
+    #[doc(hidden)]
     fn simulated(&self) -> Option<u64> {
         None
     }

@@ -50,7 +50,7 @@ impl Waker {
 
     /// True if there is something to drain. Without a system call, but only for a waker that one
     /// thread uses: others may be between the flag and the descriptor.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "fault-injection"))]
     pub(super) fn is_raised(&self) -> bool {
         self.raised.load(Ordering::Acquire)
     }

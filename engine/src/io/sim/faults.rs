@@ -42,6 +42,8 @@ pub(crate) struct Knobs {
     pub(crate) no_allocation: bool,
     /// Nothing can be changed. Syncs say yes and do nothing, as on ext4.
     pub(crate) read_only: bool,
+    /// Lanes finish an operation only for a caller that waits for it.
+    pub(crate) is_stalled: bool,
 }
 
 impl Default for Knobs {
@@ -56,6 +58,7 @@ impl Default for Knobs {
             aborts: false,
             no_allocation: false,
             read_only: false,
+            is_stalled: false,
         }
     }
 }

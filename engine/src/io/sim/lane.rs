@@ -87,6 +87,9 @@ impl SimLane {
             return;
         }
         let mut state = self.shared.lock();
+        if state.knobs.is_stalled && at_least == 0 && !state.is_dead(self.epoch) {
+            return;
+        }
         let reorder = state.knobs.reorder;
         if !reorder || state.is_dead(self.epoch) {
             drop(state);

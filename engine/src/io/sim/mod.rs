@@ -22,6 +22,17 @@
 //! loses what it has once made durable, but for flipped bits.
 
 #![forbid(unsafe_code)]
+#![cfg_attr(
+    not(test),
+    allow(
+        dead_code,
+        unused_imports,
+        clippy::unwrap_used,
+        clippy::indexing_slicing,
+        clippy::cast_possible_truncation,
+        reason = "it is test code, of which the simulations of hosts use a part"
+    )
+)]
 
 mod clock;
 mod content;
@@ -191,6 +202,13 @@ impl SimWorld {
     /// Calls so far: the index that the next one has.
     pub(crate) fn ios(&self) -> u64 {
         self.shared.lock().stats.ios
+    }
+
+    /// True while a lane has operations that have not finished.
+    #[cfg(feature = "fault-injection")]
+    pub(crate) fn is_busy(&self) -> bool {
+        let lanes = self.shared.lock().lanes.clone();
+        lanes.iter().filter_map(Weak::upgrade).any(|lane| !lane.lock().waiting.is_empty())
     }
 
     /// Counts of the run.
