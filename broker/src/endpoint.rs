@@ -22,15 +22,15 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Listens at one of the listeners of the options, by its place. Port 0 takes any that is free.
-    pub(crate) fn open(
+    pub(crate) fn open<L>(
         options: &Options,
         number: usize,
         listener: Listener,
-    ) -> Result<(TcpListener, Endpoint), Error> {
+        listen: impl FnOnce(SocketAddr) -> Result<(L, SocketAddr), Error>,
+    ) -> Result<(L, Endpoint), Error> {
         let security = options.security.of_listener(number).map_err(Error::Setting)?;
         let security = ListenerSecurity::new(&listener, &security)?;
-        let socket = bind(listener.listen)?;
-        let address = socket.local_addr()?;
+        let (socket, address) = listen(listener.listen)?;
         let here = || (address.ip().to_string(), address.port());
         let (host, port) = listener.advertised.clone().unwrap_or_else(here);
         let name = options.listener_names.get(number).cloned();

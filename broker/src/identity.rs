@@ -5,10 +5,10 @@
 
 #![forbid(unsafe_code)]
 
-use crate::file::replace;
+use crate::file::{read, replace};
 use crate::properties;
-use loglane::{Uuid, topic_id_text};
-use std::fs::File;
+use crate::runtime;
+use loglane::topic_id_text;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
@@ -18,17 +18,17 @@ const OURS: &str = "loglane-cluster.properties";
 /// The cluster's id. A directory that has none gets one, and keeps it.
 pub(crate) fn cluster_id(dir: &Path) -> io::Result<String> {
     for name in [KAFKAS, OURS] {
-        match std::fs::read(dir.join(name)) {
+        match read(&dir.join(name)) {
             Ok(text) => return in_properties(&text, &dir.join(name)),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
     }
     // Kafka's tools take an id that begins with a dash for an option.
-    let ids = std::iter::repeat_with(|| topic_id_text(Uuid::new_v4()));
+    let ids = std::iter::repeat_with(|| topic_id_text(runtime::random_id()));
     let id = ids.into_iter().find(|id| !id.starts_with('-')).unwrap_or_default();
     let text = format!("cluster.id={id}\n");
-    replace(&File::open(dir)?, &dir.join(OURS), text.as_bytes(), 0o666)?;
+    replace(&dir.join(OURS), text.as_bytes(), 0o666)?;
     Ok(id)
 }
 

@@ -2,11 +2,11 @@
 
 #![forbid(unsafe_code)]
 
+use crate::runtime::{self, JoinHandle};
 use crate::sync::{Condvar, Mutex, MutexGuard};
 use crate::threads::Threads;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 type Job = Box<dyn FnOnce() + Send>;
@@ -14,7 +14,7 @@ type Job = Box<dyn FnOnce() + Send>;
 /// A thread that runs jobs when they are due. Jobs that are due at once run in the order in which they came.
 pub(crate) struct Jobs {
     shared: Arc<Shared>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    thread: Mutex<Option<JoinHandle>>,
 }
 
 #[derive(Default)]
@@ -49,7 +49,7 @@ impl Jobs {
 
     /// Runs a job after a delay. A server that ends drops the jobs that are not due yet.
     pub(crate) fn run_in(&self, delay: Duration, job: impl FnOnce() + Send + 'static) {
-        self.run_at(Instant::now() + delay, job);
+        self.run_at(runtime::now() + delay, job);
     }
 
     fn run_at(&self, due: Instant, job: impl FnOnce() + Send + 'static) {
@@ -66,8 +66,9 @@ impl Jobs {
         self.shared.state().is_over = true;
         self.shared.changed.notify_one();
         let thread = self.thread.lock().take();
-        // If the thread panicked, the server knows already.
-        let _ = thread.map(JoinHandle::join);
+        if let Some(thread) = thread {
+            thread.join();
+        }
     }
 }
 
@@ -87,7 +88,7 @@ impl Shared {
     fn run(&self) {
         let mut state = self.state();
         loop {
-            let now = Instant::now();
+            let now = runtime::now();
             let first = state.due.first_key_value().map(|((due, _), _)| *due);
             state = match first {
                 Some(due) if due <= now => {

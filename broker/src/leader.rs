@@ -9,6 +9,7 @@
 
 use crate::cluster::Replica;
 use crate::error::code_of;
+use crate::runtime;
 use loglane::{
     AppendInfo, AppendOptions, Durability, Error, LeaderEpoch, Offset, Partition, Pending,
     TransactionMarker,
@@ -107,7 +108,7 @@ impl Leader {
 
     /// Does the same as [`Leader::commit_until`], for records of the broker itself.
     pub(crate) fn commit(&self, end: Offset, then: impl FnOnce(Result<(), Code>) + Send + 'static) {
-        self.commit_until(end, Some(Instant::now() + PATIENCE), then);
+        self.commit_until(end, Some(runtime::now() + PATIENCE), then);
     }
 
     /// Hands records of the broker itself to the log by `start`. `then` gets the offset behind them when they are on this broker's disk.

@@ -18,6 +18,7 @@
 //! | `coordinator` | what both have in common: a log that keeps what they know |
 //! | `context` | what coordinators need: the engine, topics, options, clocks, threads |
 //! | `topics` | topics by name and id, and how their partitions are opened |
+//! | `runtime` | time, threads, sockets and small files, real or simulated |
 //! | `clock` | the steady clock and the date, and which is for what |
 //! | `security` | logins, users, what each may do |
 //! | `configs` | Kafka's settings as its tools name and show them, and the options of a broker |
@@ -29,12 +30,21 @@
 //! Nothing below knows what is above it; `tests/tests/tidy.rs` keeps it so.
 
 #![forbid(unsafe_code)]
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "tests may use real time and threads; the build without them checks the rest"
+    )
+)]
 
 mod api;
 mod broker;
 mod certificates;
 mod clock;
 mod cluster;
+mod collections;
 mod configs;
 mod context;
 mod coordinator;
@@ -44,6 +54,7 @@ mod fields;
 mod file;
 mod gather;
 mod groups;
+mod host;
 mod identity;
 mod internal;
 mod jobs;
@@ -55,6 +66,7 @@ mod net;
 mod pool;
 mod properties;
 mod recovery;
+mod runtime;
 mod security;
 mod server;
 mod shares;

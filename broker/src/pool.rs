@@ -3,11 +3,11 @@
 
 #![forbid(unsafe_code)]
 
+use crate::runtime::JoinHandle;
 use crate::sync::{Condvar, Mutex, MutexGuard};
 use crate::threads::Threads;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 type Job = Box<dyn FnOnce() + Send>;
@@ -40,7 +40,7 @@ struct State {
     next: u64,
     /// Threads that do one of `reads`.
     reading: usize,
-    threads: Vec<JoinHandle<()>>,
+    threads: Vec<JoinHandle>,
     /// Threads that run.
     running: usize,
     /// Those among them that wait for a job.
@@ -105,8 +105,7 @@ impl Pool {
         drop(jobs);
         self.shared.changed.notify_all();
         for thread in threads {
-            // The server has been told if it panicked.
-            let _ = thread.join();
+            thread.join();
         }
     }
 }

@@ -4,9 +4,11 @@
 #![forbid(unsafe_code)]
 
 use crate::broker::Broker;
+use crate::runtime;
+use crate::sync::channel;
 use loglane::{Engine, TopicPartition};
 use std::collections::BTreeSet;
-use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -16,13 +18,14 @@ const TELL_EVERY: Duration = Duration::from_secs(5);
 const FIRST_LOOK: Duration = Duration::from_millis(200);
 
 /// Opens an engine, and says now and then that it is still at it: after a power cut it reads the journals first.
+#[expect(clippy::disallowed_methods, reason = "only an engine on a real disk is opened so")]
 pub(crate) fn told_while<T>(dir: &std::path::Path, open: impl FnOnce() -> T) -> T {
     std::thread::scope(|scope| {
         let (opened, waits) = channel::<()>();
         scope.spawn(move || {
-            let began = Instant::now();
+            let began = runtime::now();
             while waits.recv_timeout(TELL_EVERY) == Err(RecvTimeoutError::Timeout) {
-                let seconds = began.elapsed().as_secs();
+                let seconds = runtime::since(began).as_secs();
                 tracing::info!(dir = %dir.display(), seconds, "still opening the directory");
             }
         });
@@ -49,7 +52,7 @@ pub(crate) fn watch(broker: &Arc<Broker>) {
     if broker.engine.was_clean() || left.is_empty() {
         return;
     }
-    let (broker_of, began) = (Arc::downgrade(broker), Instant::now());
+    let (broker_of, began) = (Arc::downgrade(broker), runtime::now());
     let recovery = Recovery {
         broker: broker_of,
         began,
@@ -73,7 +76,7 @@ impl Recovery {
             self.take_recovered(&broker.engine);
         }
         self.unsynced.retain(|name| !is_shown(&broker, name));
-        let seconds = self.began.elapsed().as_secs_f64();
+        let seconds = runtime::since(self.began).as_secs_f64();
         if self.left.is_empty() && !was_over {
             let seconds = format!("{seconds:.1}");
             tracing::info!(partitions = self.count, %seconds, "all partitions are recovered");
@@ -81,8 +84,8 @@ impl Recovery {
         if self.left.is_empty() && self.unsynced.is_empty() {
             return;
         }
-        if !self.left.is_empty() && self.told.elapsed() >= TELL_EVERY {
-            self.told = Instant::now();
+        if !self.left.is_empty() && runtime::since(self.told) >= TELL_EVERY {
+            self.told = runtime::now();
             let recovered = self.count - self.left.len();
             tracing::info!(recovered, of = self.count, "partitions are being recovered");
         }

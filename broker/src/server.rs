@@ -10,11 +10,13 @@ use crate::endpoint::{Endpoint, bind};
 use crate::error::Error;
 use crate::groups::Groups;
 use crate::groups::directory::{self, Answering};
+use crate::host::Host;
 use crate::jobs::Jobs;
 use crate::metadata::{Policies, Takeover};
 use crate::monitor::Monitor;
-use crate::net::{ConnectionQuotas, EventLoop, Loops, Memory, ResponseMemory, Shared};
+use crate::net::{ConnectionQuotas, Loops, Memory, ResponseMemory, Shared};
 use crate::pool::Pool;
+use crate::runtime::{JoinHandle, System};
 use crate::security::Security;
 use crate::shares::Shares;
 use crate::sync::Mutex;
@@ -28,7 +30,6 @@ use rustix::process::{Resource, getrlimit};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 /// A running broker. One that is dropped stops.
 ///
@@ -38,7 +39,7 @@ use std::thread::JoinHandle;
 pub struct Server {
     broker: Arc<Broker>,
     loops: Arc<Loops>,
-    threads: Vec<JoinHandle<()>>,
+    threads: Vec<JoinHandle>,
     monitor: Option<Monitor>,
     /// For commands of the program that change groups.
     program: Option<Answering>,
@@ -49,13 +50,18 @@ impl Server {
     ///
     /// # Errors
     /// [`Error::Listen`]; [`Error::Engine`] if the directory cannot be opened; [`Error::Io`].
-    pub fn start(mut options: Options) -> Result<Server, Error> {
+    pub fn start(options: Options) -> Result<Server, Error> {
+        Server::start_on(&System, options)
+    }
+
+    pub(crate) fn start_on<H: Host>(host: &H, mut options: Options) -> Result<Server, Error> {
         let takeover =
             options.membership.is_none().then(|| Takeover::read(&options)).transpose()?;
         takeover.iter().for_each(|takeover| takeover.change(&mut options));
         let (mut sockets, mut endpoints) = (Vec::new(), Vec::new());
         for (number, listener) in options.listeners().into_iter().enumerate() {
-            let (socket, endpoint) = Endpoint::open(&options, number, listener)?;
+            let (socket, endpoint) =
+                Endpoint::open(&options, number, listener, |address| host.listen(address))?;
             let endpoint = Arc::new(endpoint);
             endpoints.push(Arc::clone(&endpoint));
             sockets.push((socket, endpoint));
@@ -65,10 +71,10 @@ impl Server {
         let descriptors = Descriptors::of_process(options.threads * (1 + more_dirs.len()));
         let files = (descriptors.segments / (1 + more_dirs.len())).max(16);
         let clock = options.clock.clone().unwrap_or_else(|| Arc::new(SystemClock::default()));
-        let engine = open_engine(&options, &options.dir, &clock, files)?;
+        let engine = open_engine(host, &options, &options.dir, &clock, files)?;
         let mut engines = vec![Arc::clone(&engine)];
         for dir in more_dirs {
-            engines.push(open_engine(&options, dir, &clock, files)?);
+            engines.push(open_engine(host, &options, dir, &clock, files)?);
         }
         let cluster_id = identity::cluster_id(&options.dir)?;
         let defaults = match takeover {
@@ -132,7 +138,8 @@ impl Server {
         let transactions = Transactions::new(&context, &groups);
         let address = endpoints.first().map(|first| format!("{}:{}", first.host, first.port));
         let shares = Shares::new(&context);
-        let program = Answering::start(&groups, &shares, address.unwrap_or_default());
+        let program = address.filter(|_| H::SERVES_COMMANDS);
+        let program = program.and_then(|address| Answering::start(&groups, &shares, address));
         let broker = Arc::new(Broker {
             shares,
             context,
@@ -156,10 +163,10 @@ impl Server {
         });
         for (number, outbox) in server.loops.outboxes.iter().enumerate() {
             let listeners = std::mem::take(&mut sockets);
-            let event_loop = EventLoop::new(number, outbox, &shared, listeners)?;
+            let event_loop = host.event_loop(number, outbox, &shared, listeners)?;
             let loops = Arc::clone(&server.loops);
             let run = move || {
-                if let Err(error) = event_loop.run() {
+                if let Err(error) = event_loop() {
                     loops.fail(error.to_string());
                 }
             };
@@ -227,8 +234,7 @@ impl Server {
         (self.monitor, self.program) = (None, None);
         self.loops.end();
         for thread in self.threads.drain(..) {
-            // If it panicked, that is the fault below.
-            let _ = thread.join();
+            thread.join();
         }
         if let Some(member) = member {
             member.end();
@@ -295,6 +301,7 @@ fn teller_of_changes(options: &Options) -> impl Fn(&Policies) + Send + 'static {
 
 /// Opens a directory. The event loops run the engine of the first one, and any other engine has threads of its own.
 fn open_engine(
+    host: &impl Host,
     options: &Options,
     dir: &Path,
     clock: &Arc<dyn Clock>,
@@ -317,7 +324,7 @@ fn open_engine(
     let engine = engine.cluster_member(options.membership.is_some());
     let mut asked = options.engine_settings.iter();
     let engine = asked.try_fold(engine, |engine, (name, value)| engine.set(name, value))?;
-    Ok(Arc::new(recovery::told_while(dir, || Engine::open_with(engine))?))
+    Ok(Arc::new(host.open_engine(dir, engine)?))
 }
 
 /// The engine as a broker runs it: with Kafka's defaults where the engine has others.

@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-use crate::file::replace;
+use crate::file::{read, replace};
 use crate::sync::RwLock;
 use rustix::fs::{FlockOperation, flock};
 use serde::Serialize;
@@ -61,15 +61,7 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> Store<T> {
             return Ok(Arc::clone(&held.value));
         }
         drop(held);
-        let value = match std::fs::read(path) {
-            Ok(text) => serde_json::from_slice(&text).map_err(|error| {
-                let reason = format!("cannot read {}: {error}", path.display());
-                io::Error::new(ErrorKind::InvalidData, reason)
-            })?,
-            Err(error) if error.kind() == ErrorKind::NotFound => T::default(),
-            Err(error) => return Err(error),
-        };
-        Ok(self.hold(stamp, value))
+        Ok(self.hold(stamp, read_json(path)?))
     }
 
     /// Changes it. If the change is refused, nothing is written.
@@ -88,7 +80,7 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> Store<T> {
         let result = change(&mut value)?;
         let mut text = serde_json::to_vec_pretty(&value).map_err(io::Error::from)?;
         text.push(b'\n');
-        replace(&dir, path, &text, 0o600)?;
+        replace(path, &text, 0o600)?;
         let stamp = stamp(path)?;
         self.hold(stamp, value);
         Ok(result)
@@ -99,6 +91,18 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> Store<T> {
         let held = Held { stamp, value: Arc::clone(&value) };
         *self.held.write() = held;
         value
+    }
+}
+
+/// What a file has, or the default if there is no file.
+pub(crate) fn read_json<T: Default + DeserializeOwned>(path: &Path) -> io::Result<T> {
+    match read(path) {
+        Ok(text) => serde_json::from_slice(&text).map_err(|error| {
+            let reason = format!("cannot read {}: {error}", path.display());
+            io::Error::new(ErrorKind::InvalidData, reason)
+        }),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(T::default()),
+        Err(error) => Err(error),
     }
 }
 

@@ -3,11 +3,11 @@
 
 #![forbid(unsafe_code)]
 
+use crate::runtime::{self, JoinHandle};
 use std::any::Any;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::thread::{Builder, JoinHandle};
 
 #[derive(Clone)]
 pub(crate) struct Threads {
@@ -29,9 +29,9 @@ impl Threads {
         &self,
         name: &str,
         run: impl FnOnce() + Send + 'static,
-    ) -> io::Result<JoinHandle<()>> {
+    ) -> io::Result<JoinHandle> {
         let (end, its_name) = (Arc::clone(&self.end), name.to_owned());
-        Builder::new().name(name.to_owned()).spawn(move || {
+        runtime::spawn(name, move || {
             if let Err(panic) = catch_unwind(AssertUnwindSafe(run)) {
                 end(format!("the thread {its_name} panicked: {}", message(panic.as_ref())));
             }

@@ -1,6 +1,11 @@
 //! No client stops another one: not one that stops in the middle of a request, nor one that waits for a quota, nor one that does
 //! not read.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

@@ -1,6 +1,11 @@
 //! Groups of the consumer protocol: heartbeats bring each member its part, also after a restart, and clients of both
 //! protocols are in one group.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

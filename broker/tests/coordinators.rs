@@ -1,5 +1,10 @@
 //! The coordinators of a member of a cluster, beside a scripted controller and a follower that never fetches.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

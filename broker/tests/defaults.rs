@@ -1,6 +1,11 @@
 //! A single broker on a directory of Apache Kafka: which defaults hold for its topics, and which directories it refuses. The tests write
 //! Kafka's metadata log themselves.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

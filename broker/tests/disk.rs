@@ -1,6 +1,11 @@
 //! Clients are served while others wait for the disk. A partition whose file is a pipe stays in its opening until somebody
 //! writes to the pipe.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

@@ -1,6 +1,11 @@
 //! What a producer is told is stored has reached the disk: the answer to each append comes after a write of the journal or a sync
 //! of the segment.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

@@ -1,6 +1,11 @@
 //! Every setting and metadata record of Apache Kafka is served, harmless or refused. `kafka/verdicts.txt` says which, and the broker is
 //! asked whether that is true. `make kafka-names` takes the names from Kafka's own classes.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

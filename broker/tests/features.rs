@@ -1,4 +1,9 @@
 //! Features of the cluster: tools ask for the levels that they know, and hear what this broker has.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
 #![allow(clippy::unwrap_used, reason = "a test that meets the unexpected should panic")]
 
 mod client;

@@ -1,5 +1,10 @@
 //! A member checks changes of settings before its controller gets them. The controller is scripted, and stores whatever it gets.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

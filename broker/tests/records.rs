@@ -1,5 +1,10 @@
 //! Records go in by Produce and come out by Fetch as they were sent, in every version, also after a restart.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

@@ -1,5 +1,10 @@
 //! Who may talk to a broker: clients log in as Kafka's do, and whoever does not is cut off and holds up nobody.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

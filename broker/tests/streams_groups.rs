@@ -1,6 +1,11 @@
 //! Groups of Kafka Streams: the broker makes their topics and shares out their tasks, also after a restart, and tools see and
 //! delete them.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

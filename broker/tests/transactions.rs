@@ -1,5 +1,10 @@
 //! A transaction is seen whole or not at all, by the clients of every version, also when the broker starts anew in its middle.
 #![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test that meets the unexpected should panic"

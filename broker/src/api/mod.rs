@@ -35,6 +35,7 @@ mod versions;
 
 use crate::broker::Broker;
 use crate::net::{Handler, Responder};
+use crate::runtime;
 use crate::security::{Access, Direction, Form};
 use crate::shares::Session;
 use crate::sync::Mutex;
@@ -45,7 +46,6 @@ use loglane_protocol::messages::{ApiKey, RequestHeader};
 use loglane_protocol::{Message, StrBytes, VersionRange};
 use repeats::Asking;
 use std::sync::Arc;
-use std::time::Instant;
 
 /// Who sends requests on a connection.
 type Client = crate::net::Client<Sessions>;
@@ -107,7 +107,7 @@ fn charge(
 ) -> i32 {
     let Some(user) = client.login.user() else { return 0 };
     let quotas = &broker.security.quotas;
-    let time = quotas.charge(direction, user, client_id, bytes, Instant::now());
+    let time = quotas.charge(direction, user, client_id, bytes, runtime::now());
     answer.pause(time);
     i32::try_from(time.as_millis()).unwrap_or(i32::MAX)
 }

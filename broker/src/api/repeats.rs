@@ -5,9 +5,9 @@
 
 #![forbid(unsafe_code)]
 
+use crate::collections::HashSet;
 use loglane_protocol::Message;
 use loglane_protocol::messages as kafka;
-use std::collections::HashSet;
 use std::hash::Hash;
 
 /// This many repeats in a request get answers of their own, as with Kafka. Clients find the answer to a later one by its name.
@@ -20,7 +20,7 @@ pub(super) trait Asking: Message {
 
 /// Returns a filter for the keys of one request. It is false for each repeat beyond [`REPEATS_MAX`].
 fn filter<K: Eq + Hash>() -> impl FnMut(K) -> bool {
-    let (mut known, mut repeats) = (HashSet::new(), 0);
+    let (mut known, mut repeats) = (HashSet::default(), 0);
     move |key| {
         let is_new = known.insert(key);
         repeats += usize::from(!is_new);

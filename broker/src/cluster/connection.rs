@@ -3,7 +3,8 @@
 #![forbid(unsafe_code)]
 
 use super::End;
-use super::stream::{Patience, Stream, connected};
+use super::stream::Stream;
+use crate::runtime::{self, Interrupt};
 use crate::security::{OwnLogin, SaslClient};
 use bytes::{Bytes, BytesMut};
 use loglane_protocol::messages::{
@@ -14,9 +15,8 @@ use loglane_protocol::{Message, Request, StrBytes, VersionRange};
 use rustls::ClientConfig;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::net::ToSocketAddrs;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A host and its port.
 pub(crate) type Address = (String, u16);
@@ -62,12 +62,12 @@ struct Interest {
 impl Interest {
     /// The patience of a thread that waits for this time at most.
     fn for_time(&self, time: Duration) -> impl Fn() -> io::Result<()> {
-        let until = Instant::now() + time;
+        let until = runtime::now() + time;
         move || {
             let (kind, why) = match () {
                 () if self.end.is_set() => (ErrorKind::ConnectionAborted, "this broker stops"),
                 () if (self.is_needless)() => (ErrorKind::ConnectionAborted, "another node leads"),
-                () if Instant::now() >= until => (ErrorKind::TimedOut, "there is no answer"),
+                () if runtime::now() >= until => (ErrorKind::TimedOut, "there is no answer"),
                 () => return Ok(()),
             };
             Err(io::Error::new(kind, why))
@@ -96,18 +96,13 @@ impl Connection {
     }
 
     fn try_open((host, port): &Address, way: &Way, interest: Interest) -> io::Result<Connection> {
-        let mut socket = Err(io::Error::new(ErrorKind::NotFound, format!("{host} has no address")));
-        for address in (host.as_str(), *port).to_socket_addrs()? {
-            socket = connected(&address, &interest.for_time(CONNECT_TIME));
-            if socket.is_ok() {
-                break;
-            }
-        }
+        let socket = runtime::with(|runtime| {
+            runtime.connect(host, *port, &|| Box::new(interest.for_time(CONNECT_TIME)))
+        })?;
         // Every node that a member can work with has this version.
         let first = [(ApiVersionsRequest::KEY, VersionRange { min: 4, max: 4 })];
         let abilities = Abilities { apis: first.into(), features: BTreeMap::new() };
-        let stream =
-            Stream::new(socket?, host, way.tls.as_ref(), &interest.for_time(CONNECT_TIME))?;
+        let stream = Stream::new(socket, host, way.tls.as_ref(), &interest.for_time(CONNECT_TIME))?;
         let mut connection = Connection { stream, interest, next: 0, abilities };
         let who = ApiVersionsRequest::default()
             .with_client_software_name(NAME)
@@ -175,7 +170,7 @@ impl Connection {
 }
 
 /// Memory is taken for bytes that have come, whatever their number is said to be.
-fn receive(stream: &mut Stream, count: usize, patience: Patience<'_>) -> io::Result<Bytes> {
+fn receive(stream: &mut Stream, count: usize, patience: Interrupt<'_>) -> io::Result<Bytes> {
     let (mut bytes, mut filled) = (BytesMut::new(), 0);
     while filled < count {
         if filled == bytes.len() {

@@ -10,6 +10,7 @@
 
 use super::End;
 use super::connection::{Abilities, Address, Connection, Way};
+use crate::runtime;
 use crate::sync::Mutex;
 use loglane_protocol::Request;
 use loglane_protocol::ResponseError as Code;
@@ -77,8 +78,8 @@ impl Controllers {
 
     /// Waits for this time, or until `is_over` is true. Returns true if the member ends.
     pub(super) fn pause_unless(&self, time: Duration, is_over: impl Fn() -> bool) -> bool {
-        let until = Instant::now() + time;
-        while !is_over() && Instant::now() < until {
+        let until = runtime::now() + time;
+        while !is_over() && runtime::now() < until {
             if self.end.pause(LOOK_EVERY) {
                 return true;
             }
@@ -173,7 +174,7 @@ impl Line {
             if has_moved() {
                 pause = RETRY;
             }
-            if Instant::now() + pause >= until || self.controllers.pause_unless(pause, has_moved) {
+            if runtime::now() + pause >= until || self.controllers.pause_unless(pause, has_moved) {
                 return Err(why);
             }
             pause = later(pause);
@@ -200,7 +201,7 @@ impl Line {
         }
         match &mut self.open {
             Some((_, connection)) => {
-                connection.call(request, until.saturating_duration_since(Instant::now()))
+                connection.call(request, until.saturating_duration_since(runtime::now()))
             }
             None => Err(ErrorKind::NotConnected.into()),
         }

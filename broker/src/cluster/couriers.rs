@@ -5,16 +5,17 @@
 
 use super::connection::{Address, Connection};
 use super::fetchers::Replication;
-use crate::sync::Mutex;
+use crate::collections::HashMap;
+use crate::runtime::{self, JoinHandle};
+use crate::sync::{Mutex, Receiver, Sender, channel};
 use crate::threads::Threads;
 use loglane::Uuid;
 use loglane_protocol::Request;
 use loglane_protocol::messages::BrokerId;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
+use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
 /// A broker that has not answered after this time is connected anew.
@@ -60,7 +61,7 @@ pub(crate) struct Couriers<E> {
 
 struct Courier<E> {
     errands: Sender<E>,
-    thread: JoinHandle<()>,
+    thread: JoinHandle,
 }
 
 impl<E: Errand> Couriers<E> {
@@ -95,8 +96,7 @@ impl<E: Errand> Couriers<E> {
         let all = std::mem::take(&mut *self.all.lock());
         for Courier { errands, thread } in all.into_values() {
             drop(errands);
-            // If it panicked, the server knows already.
-            let _ = thread.join();
+            thread.join();
         }
     }
 }
@@ -106,18 +106,18 @@ fn run<E: Errand>(mut peer: Peer, errands: &Receiver<E>) {
     let mut waiting = Vec::<(Instant, E)>::new();
     while !peer.on.end.is_set() {
         let first = match waiting.iter().map(|(due, _)| *due).min() {
-            Some(due) => errands.recv_timeout(due.saturating_duration_since(Instant::now())),
+            Some(due) => errands.recv_timeout(due.saturating_duration_since(runtime::now())),
             None => errands.recv().map_err(RecvTimeoutError::from),
         };
         if matches!(first, Err(RecvTimeoutError::Disconnected)) {
             return;
         }
-        let now = Instant::now();
+        let now = runtime::now();
         waiting.extend(first.into_iter().chain(errands.try_iter()).map(|errand| (now, errand)));
         let due = take_due(&mut waiting, now);
         if !due.is_empty() {
             let again = E::carry(&mut peer, due).into_iter();
-            waiting.extend(again.map(|errand| (Instant::now() + AGAIN, errand)));
+            waiting.extend(again.map(|errand| (runtime::now() + AGAIN, errand)));
         }
     }
 }

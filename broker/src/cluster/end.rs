@@ -2,10 +2,11 @@
 
 #![forbid(unsafe_code)]
 
+use crate::runtime;
 use crate::sync::{Condvar, Mutex};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A thread that waits looks this often whether somebody has given up the start.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -51,10 +52,10 @@ impl End {
 
     /// Waits for this time, or until the end. True if this is the end.
     pub(crate) fn pause(&self, time: Duration) -> bool {
-        let until = Instant::now() + time;
+        let until = runtime::now() + time;
         let mut is_set = self.0.is_set.lock();
         while !*is_set && !self.is_given_up() {
-            let left = until.saturating_duration_since(Instant::now());
+            let left = until.saturating_duration_since(runtime::now());
             if left.is_zero() {
                 return false;
             }

@@ -3,6 +3,8 @@
 #![forbid(unsafe_code)]
 
 use super::couriers::{Errand, Peer};
+use crate::collections::HashMap;
+use crate::runtime;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -11,7 +13,7 @@ use loglane_protocol::messages::add_partitions_to_txn_response::AddPartitionsToT
 use loglane_protocol::messages::{
     AddPartitionsToTxnRequest, ProducerId, TopicName, TransactionalId,
 };
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// While the transaction before is being ended, the coordinator is asked again for this long, as with Kafka.
@@ -54,7 +56,7 @@ impl Errand for Question {
             let Some(question) = asked.remove(&result.transactional_id) else { continue };
             let answers = answers(&question, &result);
             let is_busy = answers.contains(&Err(Code::ConcurrentTransactions));
-            match is_busy && question.adds && question.since.elapsed() < AGAIN_MAX {
+            match is_busy && question.adds && runtime::since(question.since) < AGAIN_MAX {
                 true => again.push(question),
                 false => (question.then)(answers),
             }

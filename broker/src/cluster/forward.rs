@@ -5,7 +5,9 @@
 use super::connection::{read, written};
 use super::controllers::{Controllers, FromController, Line};
 use crate::net::Responder;
+use crate::runtime::{self, JoinHandle};
 use crate::security::Principal;
+use crate::sync::{Receiver, Sender, channel};
 use crate::threads::Threads;
 use bytes::{BufMut, Bytes, BytesMut};
 use loglane_protocol::messages::{DefaultPrincipalData, EnvelopeRequest};
@@ -13,8 +15,6 @@ use loglane_protocol::{Message, Request, ResponseError as Code, StrBytes};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// A request waits this long for a controller that answers, as with Kafka.
@@ -40,7 +40,7 @@ impl Forwarder {
         name: &str,
         controllers: &Arc<Controllers>,
         threads: &Threads,
-    ) -> io::Result<(Forwarder, JoinHandle<()>)> {
+    ) -> io::Result<(Forwarder, JoinHandle)> {
         let (queue, requests) = channel();
         let controllers = Arc::clone(controllers);
         let thread = threads.start(name, move || run(&controllers, &requests))?;
@@ -123,7 +123,7 @@ impl Forwarder {
 
     fn queue(&self, job: Job) {
         // After the end the request is dropped, and its connection ends.
-        let _ = self.queue.send((Instant::now() + PATIENCE, job));
+        let _ = self.queue.send((runtime::now() + PATIENCE, job));
     }
 }
 

@@ -9,6 +9,7 @@
 use super::controllers::Line;
 use super::log::Applied;
 use super::{End, Fault, Node};
+use crate::runtime;
 use crate::sync::{Condvar, Mutex};
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
@@ -52,14 +53,14 @@ impl Heart {
 
     /// Waits until the controllers have fulfilled a wish. False if they have not in time, or if there are no heartbeats any more.
     pub(super) fn wait(&self, wish: Wish, time: Duration) -> bool {
-        let until = Instant::now() + time;
+        let until = runtime::now() + time;
         let mut state = self.state.lock();
         if state.wish != wish {
             (state.wish, state.is_fulfilled) = (wish, false);
             self.changed.notify_all();
         }
         while !state.is_fulfilled && !state.is_over {
-            let left = until.saturating_duration_since(Instant::now());
+            let left = until.saturating_duration_since(runtime::now());
             if left.is_zero() {
                 return false;
             }
@@ -81,9 +82,9 @@ impl Heart {
             state.is_fulfilled = true;
             self.changed.notify_all();
         }
-        let until = Instant::now() + if state.is_fulfilled { interval } else { SOON.min(interval) };
+        let until = runtime::now() + if state.is_fulfilled { interval } else { SOON.min(interval) };
         while !state.is_over && state.wish == wish {
-            let left = until.saturating_duration_since(Instant::now());
+            let left = until.saturating_duration_since(runtime::now());
             if left.is_zero() {
                 break;
             }
@@ -118,7 +119,7 @@ impl Beats {
         while self.heart.rest(wish, fulfilled, self.interval) && !self.end.is_set() {
             wish = self.heart.state.lock().wish;
             // An answer that comes late is for an offset that is old.
-            let answer = self.line.call(&self.request(wish), Instant::now() + self.interval);
+            let answer = self.line.call(&self.request(wish), runtime::now() + self.interval);
             let why = match answer {
                 Ok(response) if response.error_code == 0 => {
                     fulfilled = is_fulfilled(wish, &response);
@@ -131,8 +132,8 @@ impl Beats {
                 Err(error) => error.to_string(),
             };
             fulfilled = false;
-            if told.is_none_or(|told| told.elapsed() > TELL_EVERY) && !self.end.is_set() {
-                told = Some(Instant::now());
+            if told.is_none_or(|told| runtime::since(told) > TELL_EVERY) && !self.end.is_set() {
+                told = Some(runtime::now());
                 tracing::warn!(why, "the controllers do not take the heartbeats of this broker");
             }
         }

@@ -5,10 +5,8 @@
 use super::{Dir, End, Node};
 use crate::error::Error;
 use crate::file;
-use loglane::io::open_or_create;
-use rustix::fs::fsync;
-use std::fs::File;
-use std::io::{self, ErrorKind};
+use crate::runtime;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,10 +70,6 @@ impl LastRun {
 
     /// Notes on disk whether replicas lack records without the metadata saying so. The next start would not see that in their logs.
     pub(super) fn note_incomplete(&self, are_some: bool) -> io::Result<()> {
-        let path = self.dir.join(INCOMPLETE_FILE);
-        match if are_some { open_or_create(&path).map(drop) } else { std::fs::remove_file(path) } {
-            Err(error) if !are_some && error.kind() == ErrorKind::NotFound => Ok(()),
-            changed => changed.and_then(|()| Ok(fsync(File::open(&self.dir)?)?)),
-        }
+        runtime::files(|files| files.set_marker(&self.dir.join(INCOMPLETE_FILE), are_some))
     }
 }

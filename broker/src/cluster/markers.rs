@@ -4,12 +4,13 @@
 
 use super::couriers::{Errand, Peer};
 use super::entering::{Then, answers_of, by_topic};
+use crate::collections::HashMap;
 use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic,
 };
 use loglane_protocol::messages::{ProducerId, TopicName, WriteTxnMarkersRequest};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 /// The end of a transaction, for the partitions that one broker leads.
 pub(crate) struct Marking {

@@ -74,6 +74,7 @@ use crate::Options;
 use crate::endpoint::Endpoint;
 use crate::error::Error;
 use crate::metadata::Policies;
+use crate::runtime;
 use crate::security::Outgoing;
 use crate::threads::Threads;
 use crate::topics::Topics;
@@ -90,7 +91,7 @@ use loglane_protocol::Request;
 use loglane_protocol::messages::TopicName;
 use running::Running;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use throttle::Throttle;
 use wanted::Wanted;
 
@@ -248,7 +249,7 @@ impl Member {
         self.give_roles(Arc::clone(topics), changed)?;
         let Running { heart, end, .. } = &self.running;
         while !self.replicas.has_applied_once() && !end.pause(LOOK_EVERY) {}
-        let until = Instant::now() + SERVE_TIME;
+        let until = runtime::now() + SERVE_TIME;
         let is_known = || {
             let image = self.image();
             image.nodes.get(&self.node.id.into()).is_some_and(|node| !node.is_fenced)
@@ -256,7 +257,7 @@ impl Member {
         let mut is_served = heart.wait(Wish::Serve, SERVE_TIME);
         // The answer to a heartbeat may come before the record that it is about.
         while is_served && !is_known() {
-            is_served = Instant::now() < until && !end.pause(LOOK_EVERY);
+            is_served = runtime::now() < until && !end.pause(LOOK_EVERY);
         }
         match is_served {
             true => Ok(()),

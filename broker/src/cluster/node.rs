@@ -3,10 +3,10 @@
 #![forbid(unsafe_code)]
 
 use crate::error::Error;
-use crate::file::replace;
+use crate::file::{read, replace};
 use crate::properties::parse;
+use crate::runtime;
 use loglane::{Uuid, parse_topic_id, topic_id_text};
-use std::fs::File;
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -31,7 +31,7 @@ impl Node {
         let path = dir.join(FILE);
         let wrong =
             |why: &str, help: &str| Error::cluster(format!("{}: {why}", path.display()), help);
-        let text = match std::fs::read(&path) {
+        let text = match read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(wrong("there is no such file", FORMAT));
             }
@@ -52,10 +52,10 @@ impl Node {
             let directory = directory.ok_or_else(|| wrong("directory.id is no id", FORMAT))?;
             return Ok(Node { id, cluster, directory });
         }
-        let directory = Uuid::new_v4();
+        let directory = runtime::random_id();
         let mut text = text;
         text.extend(format!("\ndirectory.id={}\n", topic_id_text(directory)).bytes());
-        replace(&File::open(dir)?, &path, &text, 0o666)?;
+        replace(&path, &text, 0o666)?;
         Ok(Node { id, cluster, directory })
     }
 }

@@ -6,6 +6,7 @@
 
 #![forbid(unsafe_code)]
 
+use crate::runtime;
 use loglane::Uuid;
 use loglane_protocol::messages::assign_replicas_to_dirs_request::{
     DirectoryData, PartitionData, TopicData,
@@ -35,17 +36,17 @@ pub(super) struct Placing {
 
 impl Placing {
     pub(super) fn new(me: (BrokerId, i64), assign: Assign) -> Placing {
-        Placing { me, assign, sent: Vec::new(), due: Instant::now(), asked: Arc::default() }
+        Placing { me, assign, sent: Vec::new(), due: runtime::now(), asked: Arc::default() }
     }
 
     /// Sends directories for partitions, unless a request is under way. The caller repeats them until the metadata has them.
     pub(super) fn send(&mut self, wanted: &[(Uuid, (Uuid, i32))]) {
         let wanted = wanted.get(..PARTITIONS_MAX).unwrap_or(wanted);
-        let is_too_soon = wanted == self.sent && Instant::now() < self.due;
+        let is_too_soon = wanted == self.sent && runtime::now() < self.due;
         if wanted.is_empty() || is_too_soon || Arc::strong_count(&self.asked) > 1 {
             return;
         }
-        (self.sent, self.due) = (wanted.to_vec(), Instant::now() + RETRY_BACKOFF);
+        (self.sent, self.due) = (wanted.to_vec(), runtime::now() + RETRY_BACKOFF);
         let mut dirs: BTreeMap<Uuid, BTreeMap<Uuid, Vec<PartitionData>>> = BTreeMap::new();
         for (dir, (topic, number)) in wanted {
             let partition = PartitionData::default().with_partition_index(*number);

@@ -8,7 +8,7 @@ use super::{LOOK, Node};
 use crate::configs::Membership;
 use crate::endpoint::Endpoint;
 use crate::error::Error;
-use loglane::Uuid;
+use crate::runtime;
 use loglane_protocol::messages::broker_registration_request::{Feature, Listener};
 use loglane_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, BrokerHeartbeatRequest, BrokerRegistrationRequest,
@@ -16,7 +16,7 @@ use loglane_protocol::messages::{
 use loglane_protocol::{Request, ResponseError as Code, StrBytes};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// What this broker can work with: a feature of Kafka, and its lowest and highest level.
 pub(crate) const FEATURES: &[(&str, i16, i16)] = &[
@@ -50,7 +50,7 @@ pub(super) fn register(
     membership: &Membership,
     request: &BrokerRegistrationRequest,
 ) -> Result<i64, Error> {
-    let until = Instant::now() + membership.registration_timeout;
+    let until = runtime::now() + membership.registration_timeout;
     let versions = ApiVersionsRequest::default()
         .with_client_software_name(StrBytes::from_static_str("loglane"))
         .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
@@ -82,7 +82,7 @@ pub(super) fn register(
             return Err(refusal);
         }
         let is_duplicate = code == Code::DuplicateBrokerRegistration.code();
-        if Instant::now() + RETRY >= until || controllers.end.pause(RETRY) {
+        if runtime::now() + RETRY >= until || controllers.end.pause(RETRY) {
             return Err(match is_duplicate {
                 true => {
                     let why = format!("another broker {} is in the cluster", node.id);
@@ -144,7 +144,7 @@ pub(super) fn request(
     BrokerRegistrationRequest::default()
         .with_broker_id(node.id.into())
         .with_cluster_id(text(&node.cluster))
-        .with_incarnation_id(Uuid::new_v4())
+        .with_incarnation_id(runtime::random_id())
         .with_listeners(listeners.collect())
         .with_features(features.collect())
         .with_rack(membership.rack.as_deref().map(text))

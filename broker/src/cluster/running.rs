@@ -5,17 +5,17 @@
 use super::heart::Heart;
 use super::{End, Fault, LOOK};
 use crate::error::Error;
+use crate::runtime::{JoinHandle, Thread};
 use crate::sync::Mutex;
 use crate::threads::Threads;
 use std::sync::{Arc, OnceLock};
-use std::thread::JoinHandle;
 
 pub(super) struct Running {
     pub(super) heart: Arc<Heart>,
     pub(super) end: End,
     threads: Threads,
     fault: Arc<OnceLock<String>>,
-    all: Mutex<Vec<JoinHandle<()>>>,
+    all: Mutex<Vec<JoinHandle>>,
 }
 
 impl Running {
@@ -47,7 +47,7 @@ impl Running {
     }
 
     /// Waits for this thread, too, at the end.
-    pub(super) fn add(&self, thread: JoinHandle<()>) {
+    pub(super) fn add(&self, thread: JoinHandle) {
         self.all.lock().push(thread);
     }
 
@@ -64,12 +64,7 @@ impl Running {
         self.end.set();
         self.heart.stop();
         let all = std::mem::take(&mut *self.all.lock());
-        // The last one that drops the member may be one of its threads.
-        let here = std::thread::current().id();
-        for thread in all.into_iter().filter(|thread| thread.thread().id() != here) {
-            // If it panicked, the server knows already.
-            let _ = thread.join();
-        }
+        all.into_iter().for_each(Thread::join);
     }
 }
 

@@ -331,7 +331,7 @@ fn a_request_goes_to_the_controller_that_is_active_and_its_answer_comes_back() {
     let response = answered.recv_timeout(LONG).unwrap().unwrap();
     assert_eq!(response.throttle_time_ms, 9);
     controllers.end.set();
-    thread.join().unwrap();
+    thread.join();
 }
 
 /// A controller whose machine still accepts connections, but which answers nothing.

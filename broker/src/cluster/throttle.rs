@@ -5,6 +5,7 @@
 
 use super::Image;
 use crate::metadata::{OF_BROKER, OF_TOPIC};
+use crate::runtime;
 use crate::sync::Mutex;
 use std::time::Instant;
 
@@ -37,7 +38,7 @@ impl Throttle {
     }
 
     fn new(broker: i32, rate: &'static str, replicas: &'static str) -> Throttle {
-        let used = Mutex::new(Used { left: 0.0, at: Instant::now() });
+        let used = Mutex::new(Used { left: 0.0, at: runtime::now() });
         Throttle { broker: broker.to_string(), rate, replicas, used }
     }
 
@@ -55,7 +56,7 @@ impl Throttle {
 
     /// Whether more was sent than the limit lets through.
     pub(crate) fn is_used_up(&self, image: &Image) -> bool {
-        let (mut used, now) = (self.used.lock(), Instant::now());
+        let (mut used, now) = (self.used.lock(), runtime::now());
         let Some(rate) = self.rate(image) else {
             // Bytes that were sent without a limit do not count against a later one.
             *used = Used { left: 0.0, at: now };

@@ -15,11 +15,10 @@ use super::topic::{find, holding};
 use super::{Defaults, Options, Source, Stored, Values, held};
 use crate::error::Error;
 use crate::file::replace;
-use crate::store::Store;
+use crate::store::read_json;
 use loglane::{Engine, Uuid, topic_id_text};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
@@ -63,7 +62,7 @@ pub(crate) struct Start {
 
 impl Remembered {
     pub(crate) fn read(dir: &Path) -> io::Result<Remembered> {
-        let remembered = Remembered::clone(&Store::open(dir, FILE)?.held());
+        let remembered: Remembered = read_json(&dir.join(FILE))?;
         if remembered.version > VERSION {
             let why =
                 format!("{}: a later version of Loglane has written it", dir.join(FILE).display());
@@ -86,7 +85,7 @@ impl Remembered {
         }
         let text = serde_json::to_string_pretty(&new)? + "\n";
         // It has no secrets, and whoever may read the records may back it up.
-        replace(&File::open(dir)?, &dir.join(FILE), text.as_bytes(), 0o666)
+        replace(&dir.join(FILE), text.as_bytes(), 0o666)
     }
 
     /// The dynamic settings, the nearest first.

@@ -10,10 +10,11 @@ use super::records::{Committed, Key, StoredGroup, group_key};
 use super::share::{self, ShareGroup};
 use super::streams::{self, StreamsGroup};
 use crate::clock::Now;
+use crate::collections::HashMap;
 use crate::coordinator::Change;
 use bytes::Bytes;
 use loglane_protocol::StrBytes;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Who is in a group, by the protocol that it speaks.
 #[derive(Debug)]

@@ -6,6 +6,7 @@ use super::record::{
     OF_BROKER, OF_GROUP, OF_TOPIC, of_quota, of_rule, of_setting, of_user, written,
 };
 use crate::configs::{self, OfGroups, Remembered};
+use crate::runtime;
 use crate::security::acls::Rule;
 use crate::security::{Quotas, Users, is_former_spelling, rules_of};
 use bytes::Bytes;
@@ -90,7 +91,7 @@ pub fn records_of_others(dir: &Path) -> io::Result<Vec<Vec<u8>>> {
         }
     }
     for rule in &rules {
-        records.push(written(of_rule(Uuid::new_v4(), rule))?);
+        records.push(written(of_rule(runtime::random_id(), rule))?);
     }
     for (entity, values) in Quotas::open(dir)?.all() {
         for (name, value) in values {

@@ -4,12 +4,13 @@
 
 use crate::api::size_of_unused;
 use crate::broker::Broker;
+use crate::collections::HashMap;
 use crate::groups::Progress;
 use crate::net::{Loops, Totals};
 use crate::sync::Mutex;
 use crate::topics::Topic;
 use loglane::{EngineStat, Event, Uuid};
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};

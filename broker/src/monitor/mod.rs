@@ -9,6 +9,7 @@
 //! browser ask here under a name of its own (DNS rebinding): only addresses, `localhost` and the broker's own name are answered.
 
 #![forbid(unsafe_code)]
+#![allow(clippy::disallowed_methods, reason = "the simulation has no monitor")]
 
 mod http;
 mod look;
@@ -20,6 +21,7 @@ pub use prometheus::metrics;
 
 use crate::broker::Broker;
 use crate::net::Loops;
+use crate::runtime::JoinHandle;
 use crate::threads::Threads;
 use http::{Request, Response, Status};
 use look::{KEEP_EVERY, Watch};
@@ -29,7 +31,6 @@ use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// Clients that are served at the same time; others wait.
@@ -42,7 +43,7 @@ pub(crate) struct Monitor {
     address: SocketAddr,
     /// Readable when the threads are to end.
     end: Arc<OwnedFd>,
-    threads: Vec<JoinHandle<()>>,
+    threads: Vec<JoinHandle>,
 }
 
 impl Monitor {
@@ -80,8 +81,7 @@ impl Drop for Monitor {
         // It is written to once, so it has room.
         let _ = rustix::io::write(&*self.end, &1_u64.to_ne_bytes());
         for thread in self.threads.drain(..) {
-            // The server has been told if it panicked.
-            let _ = thread.join();
+            thread.join();
         }
     }
 }

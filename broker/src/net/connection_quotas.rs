@@ -11,9 +11,9 @@
 use super::outbox::Mail;
 use super::rate::Rate;
 use super::{Loops, Outbox};
+use crate::collections::HashMap;
 use crate::sync::{Mutex, MutexGuard};
 use crate::{Error, Listener, Options};
-use std::collections::HashMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -95,7 +95,7 @@ impl ConnectionQuotas {
         });
         let counts = ConnectionCounts {
             all: 0,
-            of_addresses: HashMap::new(),
+            of_addresses: HashMap::default(),
             rate: rate(options.connections_rate_max),
             of_listeners: of_listeners.collect(),
             is_open: false,

@@ -9,13 +9,14 @@ use super::connection_quotas::{ConnectionPermit, ConnectionQuotas};
 use super::outbox::Mail;
 use super::stream::Stream;
 use super::{Client, Handler, Loops, Memory, Outbox};
+use crate::collections::HashMap;
 use crate::endpoint::Endpoint;
 use crate::jobs::Jobs;
 use crate::security::TlsFiles;
 use loglane::{Engine, EventKind};
 use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
 use rustix::net::sockopt;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
@@ -108,7 +109,7 @@ impl<H: Handler> EventLoop<H> {
             acceptor,
             epoll,
             watches_engine: true,
-            connections: HashMap::new(),
+            connections: HashMap::default(),
             appends: 0,
             next: FIRST,
             due: BTreeSet::new(),

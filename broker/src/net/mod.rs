@@ -9,6 +9,7 @@
 //! This module knows neither Kafka's APIs nor the broker's state: only the handler does.
 
 #![forbid(unsafe_code)]
+#![allow(clippy::disallowed_methods, reason = "the simulation has sockets of its own")]
 
 mod acceptor;
 mod client;

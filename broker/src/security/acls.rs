@@ -4,8 +4,9 @@
 
 use super::Principal;
 use super::host::{host_of_rule, is_host, is_in_range};
+use crate::collections::HashMap;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 /// Kafka's codes of resource types, pattern types and permission types.
 pub(crate) const TOPIC: i8 = 2;

@@ -6,6 +6,7 @@
 
 use super::scram::{Exchange, First};
 use super::{ListenerSecurity, Mechanism, Principal, Users};
+use crate::runtime;
 use crate::sync::{Mutex, MutexGuard};
 use loglane_protocol::ResponseError as Code;
 use std::io;
@@ -106,7 +107,7 @@ impl Login {
             (false, None) => (Step::Over, Arc::new(Principal::anonymous()).into()),
         };
         let state = Mutex::new(LoginState { step, mechanism: None, renewed: None });
-        Login { state, user, started: Instant::now(), ends_ms: AtomicU64::new(0) }
+        Login { state, user, started: runtime::now(), ends_ms: AtomicU64::new(0) }
     }
 
     /// The TLS handshake is complete. That authenticates the client if the listener has no SASL.
@@ -146,7 +147,7 @@ impl Login {
     /// Whether the session has expired.
     pub(crate) fn is_over_time(&self) -> bool {
         let ends_ms = self.ends_ms.load(Ordering::Relaxed);
-        ends_ms != 0 && self.started.elapsed() > Duration::from_millis(ends_ms)
+        ends_ms != 0 && runtime::since(self.started) > Duration::from_millis(ends_ms)
     }
 
     /// How the next message of a mechanism comes; `None` if none is expected.
@@ -168,11 +169,11 @@ impl Login {
         if is_renewal {
             if state
                 .renewed
-                .is_some_and(|renewed| renewed.elapsed() < REAUTHENTICATION_INTERVAL_MIN)
+                .is_some_and(|renewed| runtime::since(renewed) < REAUTHENTICATION_INTERVAL_MIN)
             {
                 return Err(Code::IllegalSaslState);
             }
-            state.renewed = Some(Instant::now());
+            state.renewed = Some(runtime::now());
         }
         let is_same = |mechanism: &&Mechanism| !is_renewal || state.mechanism == Some(**mechanism);
         let found = offered.iter().find(|mechanism| mechanism.name() == name).filter(is_same);
@@ -227,7 +228,7 @@ impl Login {
         self.state().mechanism = Some(mechanism);
         let session = security.session(mechanism);
         if !session.is_zero() {
-            let ends = self.started.elapsed() + session;
+            let ends = runtime::since(self.started) + session;
             let ends_ms = u64::try_from(ends.as_millis()).unwrap_or(u64::MAX);
             self.ends_ms.store(ends_ms.max(1), Ordering::Relaxed);
         }

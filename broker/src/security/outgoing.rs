@@ -7,13 +7,14 @@ use super::jaas::login;
 use super::options::Secret;
 use super::{Mechanism, SecurityOptions, of_one_listener, tls};
 use crate::Error;
+use crate::collections::HashSet;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError as Fault, ClientConfig, DigitallySignedStruct, SignatureScheme};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What the settings say of connections to one listener of other nodes.

@@ -4,10 +4,11 @@
 #![forbid(unsafe_code)]
 
 use super::Principal;
+use crate::collections::HashMap;
 use crate::store::Store;
 use crate::sync::Mutex;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};

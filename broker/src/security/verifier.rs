@@ -6,13 +6,13 @@
 use super::ClientCertificate;
 use super::subject::is_version_1;
 use super::tls::roots;
+use crate::collections::HashSet;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
-use std::collections::HashSet;
 use std::sync::Arc;
 
 /// The verifier of `rustls`, which takes no certificate that may vouch for others as that of a client. Self-signed ones often are

@@ -8,6 +8,7 @@
 
 use super::letters::Letters;
 use super::{Key, Shares};
+use crate::collections::{HashMap, HashSet};
 use crate::configs::held;
 use crate::context::Context;
 use crate::error::code_of;
@@ -18,7 +19,6 @@ use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::ProduceRequest;
 use loglane_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -47,6 +47,7 @@ pub(crate) use taking::{Supply, Taken, Wish};
 pub(crate) use window::{Counts, Verdicts};
 pub(crate) use wire::Call;
 
+use crate::collections::HashMap;
 use crate::context::Context;
 use crate::sync::Mutex;
 use crate::topics::Topic;
@@ -54,7 +55,7 @@ use dead_letters::Retries;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::TopicName;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 /// The queues of this broker.

@@ -4,12 +4,13 @@
 #![forbid(unsafe_code)]
 
 use super::{Key, Queue, Shares};
+use crate::collections::HashMap;
 use crate::sync::Mutex;
 use crate::topics::Topic;
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 /// A topic's id, and the number of a partition.

@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 use super::progress::{Key, Order, Progress, Stretch, merged, stretches};
+use crate::collections::HashMap;
 use crate::context::Context;
 use crate::coordinator::{
     self, Change, Fate, State, numbered, read_key, read_value, records, write_key, write_value,
@@ -24,7 +25,6 @@ use loglane_protocol::messages::{
     ShareSnapshotKey, ShareSnapshotValue, ShareUpdateValue, share_snapshot_value,
     share_update_value,
 };
-use std::collections::HashMap;
 use std::sync::Arc;
 
 const SNAPSHOT: i16 = 0;

@@ -4,11 +4,12 @@
 
 use super::progress::{Key, Order, Progress, Stretch, stretches};
 use crate::cluster::{Errand, Peer};
+use crate::collections::HashMap;
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages as kafka;
 use loglane_protocol::{Request, StrBytes};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 type Told = Result<Progress, Code>;
 pub(crate) type Then = Box<dyn FnOnce(Told) + Send>;

@@ -4,6 +4,7 @@
 //! over, and nobody else would read these partitions meanwhile. The locks of the leader still give each record to one worker.
 
 #![forbid(unsafe_code)]
+#![allow(clippy::disallowed_methods, reason = "this client is no part of a broker")]
 
 use super::window::{ACCEPT, RELEASE, RENEW};
 use crate::cluster::{Address, Connection, End, Way};

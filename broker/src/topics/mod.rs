@@ -4,6 +4,7 @@
 
 mod opening;
 
+use crate::collections::HashMap;
 use crate::configs::{Defaults, Source, Values, give_defaults};
 use crate::error::code_of;
 use crate::internal::is_internal;
@@ -15,7 +16,7 @@ use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::TopicName;
 use opening::Openings;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 

@@ -7,13 +7,13 @@
 #![forbid(unsafe_code)]
 
 use super::{Topic, Topics};
+use crate::collections::HashMap;
 use crate::error::code_of;
 use crate::gather::Gather;
 use crate::sync::{Mutex, MutexGuard};
 use loglane::{Partition, Uuid};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::TopicName;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -8,13 +8,14 @@
 use super::transaction::{self, Transaction};
 use super::{ending, new_producer_id, record};
 use crate::clock::{LastUse, Now};
+use crate::collections::HashMap;
 use crate::context::Context;
 use crate::coordinator::{self, Fate, Part, State, records};
 use crate::error::code_of;
 use crate::groups::Groups;
 use loglane::Partition;
 use loglane_protocol::ResponseError as Code;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Most transactional ids of all partitions together. A client that takes a new one each time would else fill the memory before they expire:
@@ -145,7 +146,7 @@ impl Turn<'_> {
 
 /// What the partition has of each id.
 fn read(partition: &Partition) -> Result<HashMap<Arc<str>, Transaction>, Code> {
-    let mut ids = HashMap::new();
+    let mut ids = HashMap::default();
     for stored in records(partition) {
         let stored = stored.map_err(|error| {
             tracing::error!(%error, "cannot read the state of transactions");
@@ -314,7 +315,7 @@ mod tests {
     fn an_open_transaction_that_is_loaded_takes_its_own_time_at_most() {
         for (later_ms, left_ms) in [(400, 600), (5_000, 0), (-3_600_000, 1_000)] {
             let stored = Transaction::clone(&transaction(Some(at(0))));
-            let ids = HashMap::from([(Arc::from("a"), stored)]);
+            let ids = HashMap::from_iter([(Arc::from("a"), stored)]);
             let known = Known::new(ids, Now { steady_ms: 70, date_ms: DATE_MS + later_ms });
             assert_eq!(known.next_due_ms(i64::MIN), 70 + left_ms);
         }

@@ -32,10 +32,10 @@ use crate::coordinator::{InternalTopic, load_all, part_of, partition_of};
 use crate::gather::Gather;
 use crate::groups::Groups;
 use crate::internal::{self, OFFSETS, TRANSACTIONS};
+use crate::runtime;
 use crate::topics::Topic;
 use ending::{Reply, decide};
 use log::{Known, Log, Turn};
-use loglane::Uuid;
 use loglane::io::DateWatch;
 use loglane_protocol::ResponseError as Code;
 use std::collections::BTreeSet;
@@ -55,7 +55,7 @@ pub(crate) struct Transactions {
 /// A producer id that no other producer has. It is random, so that the broker need not remember anything over a restart. Kafka counts its
 /// own ids from 0, and never reaches the lowest of these.
 pub(crate) fn new_producer_id() -> i64 {
-    let random = (Uuid::new_v4().as_u128() >> 65) as u64 & (i64::MAX as u64);
+    let random = (runtime::random_id().as_u128() >> 65) as u64 & (i64::MAX as u64);
     (random | 1 << 62).cast_signed()
 }
 

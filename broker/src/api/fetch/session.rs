@@ -6,6 +6,8 @@
 #![forbid(unsafe_code)]
 
 use super::{Wanted, closed};
+use crate::collections::HashMap;
+use crate::runtime;
 use crate::security::{Access, Operation};
 use crate::sync::Mutex;
 use crate::topics::TopicKey;
@@ -14,7 +16,6 @@ use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::fetch_request::{FetchTopic, ForgottenTopic};
 use loglane_protocol::messages::{FetchRequest, TopicName};
-use std::collections::HashMap;
 
 /// Sessions of one connection; a client has one for each of its consumers.
 const SESSIONS_MAX: usize = 16;
@@ -86,7 +87,7 @@ impl Sessions {
 }
 
 fn new_id() -> i32 {
-    let [a, b, c, d, ..] = *Uuid::new_v4().as_bytes();
+    let [a, b, c, d, ..] = *runtime::random_id().as_bytes();
     i32::from_be_bytes([a & 0x7f, b, c, d]).max(1)
 }
 

@@ -11,6 +11,7 @@ use crate::api::producers::describe;
 use crate::cluster::{Dir, Member, Replica};
 use crate::gather::Gather;
 use crate::net::Responder;
+use crate::runtime;
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
 use loglane::{Isolation, ListedOffset};
@@ -26,7 +27,7 @@ use loglane_protocol::messages::{
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub(super) const APIS: &[Api] = &[
     Api::new::<ListOffsetsRequest>(ApiKey::ListOffsets, |broker, request, answer| {
@@ -101,7 +102,7 @@ fn delete_records(
     answer: Responder,
 ) {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-    let until = Instant::now() + timeout;
+    let until = runtime::now() + timeout;
     let led = |topic: &TopicName, number| member.replicas.led(TopicKey::Name(topic), number, -1);
     let mut response =
         deleted(access, request, |topic, number| Ok(led(topic, number)?.log.clone()));

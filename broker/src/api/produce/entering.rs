@@ -10,12 +10,12 @@ use crate::broker::Broker;
 use crate::cluster::{Entrant, Member, Question, Replica};
 use crate::coordinator::coordinator_of;
 use crate::internal::TRANSACTIONS;
+use crate::runtime;
 use loglane::format::BatchHeader;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::TransactionalId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
 
 /// Appends them when the coordinator has let their producer in.
 pub(super) fn append_all(
@@ -90,7 +90,7 @@ pub(in crate::api) fn admit(
             replica.entered(&entrant, number, answer);
         }
     };
-    let (adds, then, since) = (!counts_on, Box::new(then), Instant::now());
+    let (adds, then, since) = (!counts_on, Box::new(then), runtime::now());
     let question =
         Question { id: id.clone(), producer_id, producer_epoch, adds, partitions, then, since };
     match coordinator_of(&member.image(), TRANSACTIONS, id) {

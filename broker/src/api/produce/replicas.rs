@@ -10,6 +10,7 @@ use crate::cluster::Replica;
 use crate::internal::is_internal;
 use crate::leader::Leader;
 use crate::net::Responder;
+use crate::runtime;
 use crate::security::Operation;
 use crate::topics::TopicKey;
 use loglane::LeaderEpoch;
@@ -49,7 +50,7 @@ fn handle(
     let throttle_ms = from.charge(broker, &answer);
     let (acks_are_known, may_be_internal) = (acks_are_known(&request), may_be_internal(from));
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-    let until = (request.acks == ALL).then(|| Instant::now() + timeout);
+    let until = (request.acks == ALL).then(|| runtime::now() + timeout);
     let under_way = UnderWay::new(&request, throttle_ms, answer);
     let id = request.transactional_id.as_ref();
     let id = id.filter(|id| access.transactional_id(Operation::Write, id).is_ok());

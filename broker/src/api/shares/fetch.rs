@@ -12,6 +12,7 @@ use crate::api::{Client, Request, Unreadable, charge};
 use crate::broker::Broker;
 use crate::fields::put_varint;
 use crate::net::{Responder, Response};
+use crate::runtime;
 use crate::security::Direction;
 use crate::shares::{Queue, Supply, Taken, Waiter, Wish};
 use crate::sync::Mutex;
@@ -116,7 +117,7 @@ pub(super) fn handle(
             may_wait: false,
         },
         bytes_min: u64::try_from(request.min_bytes).unwrap_or(0).min(bytes),
-        until: Instant::now() + wait,
+        until: runtime::now() + wait,
         queues: Vec::new(),
         found: BTreeMap::new(),
     };
@@ -156,7 +157,7 @@ impl Fetch {
         }
         // As in Kafka, a partition that is missing or forbidden does not end the wait for the others.
         if has_news && self.queues.is_empty() {
-            self.until = Instant::now();
+            self.until = runtime::now();
         }
         if wanted.len() - self.queues.len() > UNKNOWN_MAX {
             self.sender.session.close();
@@ -167,7 +168,7 @@ impl Fetch {
     fn lose_queue(&mut self, place: Place, code: Code) {
         let is_news = !self.sender.session.has_told(place, code);
         let left = if is_news { Duration::ZERO } else { LOOK_EVERY };
-        self.until = self.until.min(Instant::now() + left);
+        self.until = self.until.min(runtime::now() + left);
         self.of(place).code = code.code();
         for (_, queue) in self.queues.extract_if(.., |(other, _)| *other == place) {
             queue.go_on();
@@ -175,7 +176,7 @@ impl Fetch {
     }
 
     fn time_left(&self) -> Duration {
-        self.until.saturating_duration_since(Instant::now())
+        self.until.saturating_duration_since(runtime::now())
     }
 
     /// Goes on on the event loop of the client.

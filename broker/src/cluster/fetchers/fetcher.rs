@@ -7,7 +7,9 @@ use super::copying::{self, Copied};
 use crate::cluster::connection::{Address, Connection};
 use crate::cluster::controllers::{RETRY, later};
 use crate::cluster::replicas::{FetchMode, Replica};
-use crate::sync::{Condvar, Mutex};
+use crate::collections::HashMap;
+use crate::runtime;
+use crate::sync::{Condvar, Mutex, channel};
 use loglane::format::Batch;
 use loglane::{Error, LeaderEpoch, Offset, Partition, Pending, Uuid};
 use loglane_protocol::ResponseError as Code;
@@ -15,11 +17,10 @@ use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic, Repl
 use loglane_protocol::messages::fetch_response::PartitionData;
 use loglane_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use loglane_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
-use std::collections::HashMap;
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
 /// The leader answers after this time if there is nothing new.
@@ -95,7 +96,7 @@ impl Fetcher {
             epoch,
             is_behind: true,
             turn: 0,
-            due: Instant::now(),
+            due: runtime::now(),
             pause: RETRY,
             warn_at: None,
         };
@@ -122,10 +123,12 @@ impl Fetcher {
                 continue;
             };
             open = None;
-            let since: &mut Instant = fails_since.get_or_insert_with(Instant::now);
-            if since.elapsed() > TELL_EVERY && told.is_none_or(|told| told.elapsed() > TELL_EVERY) {
-                told = Some(Instant::now());
-                let (broker, seconds) = (self.leader.0, since.elapsed().as_secs());
+            let since = *fails_since.get_or_insert_with(runtime::now);
+            if runtime::since(since) > TELL_EVERY
+                && told.is_none_or(|told| runtime::since(told) > TELL_EVERY)
+            {
+                told = Some(runtime::now());
+                let (broker, seconds) = (self.leader.0, runtime::since(since).as_secs());
                 let (partition, partitions) = self.example();
                 tracing::warn!(broker, %why, seconds, partition, partitions, "fetches from the leader fail; retrying");
             }
@@ -151,7 +154,7 @@ impl Fetcher {
                 state = self.changed.wait(state);
                 continue;
             }
-            let (now, image) = (Instant::now(), on.image.load());
+            let (now, image) = (runtime::now(), on.image.load());
             let is_used_up = on.throttle.is_used_up(&image);
             let waits = |wanted: &Wanted| {
                 let Replica { topic, number, .. } = &*wanted.replica;
@@ -341,7 +344,7 @@ impl Fetcher {
 
     /// Asks for a replica later, and says why if that goes on.
     fn postpone(&self, asked: &Asked, why: &dyn Display) {
-        let (now, mut is_stalled) = (Instant::now(), false);
+        let (now, mut is_stalled) = (runtime::now(), false);
         self.note(&asked.wanted, |known, _| {
             known.due = now + known.pause;
             known.pause = later(known.pause);
@@ -369,7 +372,7 @@ impl Fetcher {
             let partition = wanted.replica.log.name();
             tracing::error!(%partition, %error, "a replica cannot copy its leader's records");
         }
-        self.note(wanted, |known, _| known.due = Instant::now() + TELL_EVERY);
+        self.note(wanted, |known, _| known.due = runtime::now() + TELL_EVERY);
     }
 
     /// Changes what is known of a replica, if it still follows in the same epoch.

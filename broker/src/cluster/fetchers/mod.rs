@@ -23,15 +23,15 @@ use super::connection::{Address, Connection, Way};
 use super::replicas::Replica;
 use super::throttle::Throttle;
 use super::{End, Node, Published};
+use crate::collections::HashMap;
+use crate::runtime::JoinHandle;
 use crate::sync::Mutex;
 use crate::threads::Threads;
 use fetcher::Fetcher;
 use loglane::Uuid;
 use loglane_protocol::messages::BrokerId;
-use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 /// What the threads need that ask other brokers.
 pub(crate) struct Replication {
@@ -84,7 +84,7 @@ struct Leaders {
     fetchers: HashMap<BrokerId, Arc<Fetcher>>,
     /// The leader of each replica that follows.
     of_replicas: HashMap<(Uuid, i32), BrokerId>,
-    running: Vec<JoinHandle<()>>,
+    running: Vec<JoinHandle>,
 }
 
 impl Fetchers {
@@ -133,8 +133,7 @@ impl Fetchers {
         let Leaders { fetchers, running, .. } = std::mem::take(&mut *self.leaders.lock());
         fetchers.values().for_each(|fetcher| fetcher.stop());
         for thread in running {
-            // If it panicked, the server knows already.
-            let _ = thread.join();
+            thread.join();
         }
     }
 }

@@ -4,12 +4,13 @@
 
 use super::nodes::Nodes;
 use crate::cluster::Fault;
+use crate::collections::HashMap;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::{
     BrokerId, PartitionChangeRecord, PartitionRecord, TopicName, TopicRecord,
 };
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What a change of a partition has for its leader if that stays.

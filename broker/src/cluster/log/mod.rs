@@ -18,6 +18,7 @@ mod tail;
 use super::connection::{Address, Connection};
 use super::controllers::{Controllers, Leader, RETRY, later};
 use super::{Fault, Follower, Node};
+use crate::runtime;
 use bytes::Bytes;
 use loglane::Uuid;
 use loglane::format::{Batch, ControlType};
@@ -31,7 +32,7 @@ use snapshot::Snapshot;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tail::{Position, Tail};
 
 /// The id of the topic, which is the same in every cluster.
@@ -119,12 +120,12 @@ impl<F: Follower> Log<F> {
     /// # Errors
     /// What the broker cannot go on after.
     pub(crate) fn run(mut self) -> Result<(), Fault> {
-        let (mut succeeded, mut told) = (Instant::now(), Instant::now());
+        let (mut succeeded, mut told) = (runtime::now(), runtime::now());
         let mut pause = RETRY;
         while !self.controllers.end.is_set() {
             let why = match self.round() {
                 Ok(()) => {
-                    (succeeded, pause) = (Instant::now(), RETRY);
+                    (succeeded, pause) = (runtime::now(), RETRY);
                     continue;
                 }
                 Err(Trouble::Fault(fault)) => return Err(fault),
@@ -132,9 +133,9 @@ impl<F: Follower> Log<F> {
             };
             tracing::debug!(%why, "the metadata log was not read");
             self.controllers.note(&why);
-            if succeeded.elapsed() > TELL_EVERY && told.elapsed() > TELL_EVERY {
-                told = Instant::now();
-                let seconds = succeeded.elapsed().as_secs();
+            if runtime::since(succeeded) > TELL_EVERY && runtime::since(told) > TELL_EVERY {
+                told = runtime::now();
+                let seconds = runtime::since(succeeded).as_secs();
                 tracing::warn!(%why, seconds, "no controller gives the metadata log");
             }
             (self.address, self.connection) = (None, None);

@@ -7,62 +7,67 @@ use super::{PATIENCE, Said, Trouble, said};
 use crate::cluster::connection::{Address, Connection};
 use crate::cluster::controllers::{Controllers, RETRY, later};
 use crate::cluster::{Fault, Node};
+use crate::runtime::{self, Thread};
+use crate::sync::{Receiver, channel};
 use loglane_protocol::messages::FetchRequest;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::thread::{Builder, scope};
-use std::time::{Duration, Instant};
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::Duration;
 
 /// The search ends after this time, so that its caller can log the failure and search again.
 const SEARCH_TIME: Duration = Duration::from_secs(10);
 
-pub(super) struct Search<'a> {
-    node: &'a Node,
-    controllers: &'a Controllers,
+pub(super) struct Search {
+    node: Arc<Node>,
+    controllers: Arc<Controllers>,
     /// A Fetch that only the active controller answers without an error.
     request: FetchRequest,
     is_over: Arc<AtomicBool>,
 }
 
-impl<'a> Search<'a> {
-    pub(super) fn new(node: &'a Node, controllers: &'a Controllers, next: FetchRequest) -> Self {
+impl Search {
+    pub(super) fn new(
+        node: &Arc<Node>,
+        controllers: &Arc<Controllers>,
+        next: FetchRequest,
+    ) -> Arc<Search> {
+        let (node, controllers) = (Arc::clone(node), Arc::clone(controllers));
         let request = next.with_max_wait_ms(0).with_max_bytes(1);
-        Search { node, controllers, request, is_over: Arc::default() }
+        Arc::new(Search { node, controllers, request, is_over: Arc::default() })
     }
 
     /// Returns the address of the active controller. [`Controllers`] knows of a new one as soon as anybody has named it.
-    pub(super) fn run(&self) -> Result<Address, Trouble> {
+    pub(super) fn run(self: Arc<Search>) -> Result<Address, Trouble> {
         let mut addresses = self.controllers.known.clone();
         addresses.extend(self.controllers.leader().map(|leader| leader.address));
         addresses.sort();
         addresses.dedup();
-        scope(|scope| {
-            let (sender, results) = channel();
-            let started = addresses.iter().try_for_each(|address| {
-                let sender = sender.clone();
-                // Nobody waits for the result after another thread has found the controller.
-                let ask = move || self.keep_asking(address).map(|result| sender.send(result));
-                Builder::new().name("loglane-search".into()).spawn_scoped(scope, ask).map(drop)
-            });
-            drop(sender);
-            let found = started.map_err(Trouble::from).and_then(|()| self.first_of(&results));
-            self.is_over.store(true, Ordering::Relaxed);
-            found
-        })
+        let ((sender, results), mut threads) = (channel(), Vec::new());
+        let started = addresses.into_iter().try_for_each(|address| {
+            let (search, sender) = (Arc::clone(&self), sender.clone());
+            // Nobody waits for the result after another thread has found the controller.
+            let ask = move || drop(search.keep_asking(&address).map(|result| sender.send(result)));
+            runtime::spawn("loglane-search", ask).map(|thread| threads.push(thread))
+        });
+        drop(sender);
+        let found = started.map_err(Trouble::from).and_then(|()| self.first_of(&results));
+        self.is_over.store(true, Ordering::Relaxed);
+        threads.into_iter().for_each(Thread::join);
+        found
     }
 
     /// Waits until a thread has found the controller. A controller of another cluster is a fault only if no other one helps.
     fn first_of(&self, results: &Receiver<Result<Address, Fault>>) -> Result<Address, Trouble> {
-        let (mut until, mut fault) = (Instant::now() + SEARCH_TIME, None);
+        let (mut until, mut fault) = (runtime::now() + SEARCH_TIME, None);
         loop {
             let has_joined = self.controllers.leader().is_some();
-            match results.recv_timeout(until.saturating_duration_since(Instant::now())) {
+            match results.recv_timeout(until.saturating_duration_since(runtime::now())) {
                 Ok(Ok(address)) => return Ok(address),
                 Ok(Err(foreign)) => {
                     if !has_joined {
-                        until = until.min(Instant::now() + PATIENCE);
+                        until = until.min(runtime::now() + PATIENCE);
                     }
                     fault = Some(foreign);
                 }
@@ -99,11 +104,12 @@ impl<'a> Search<'a> {
         let mut connection = kept.take().map_or_else(|| self.open(address), Ok)?;
         let response = connection.call(&self.request, PATIENCE)?;
         *kept = Some(connection);
-        said(self.node, self.controllers, response)
+        said(&self.node, &self.controllers, response)
     }
 
     fn open(&self, address: &Address) -> io::Result<Connection> {
-        let (Controllers { way, end, .. }, is_over) = (self.controllers, Arc::clone(&self.is_over));
+        let (Controllers { way, end, .. }, is_over) =
+            (&*self.controllers, Arc::clone(&self.is_over));
         Connection::open_unless(address, way, end, move || is_over.load(Ordering::Relaxed))
     }
 }

@@ -5,13 +5,14 @@
 use super::leading::{Answered, Wanted};
 use super::replica::Replica;
 use crate::cluster::image::Published;
+use crate::collections::HashMap;
 use crate::sync::Mutex;
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use loglane_protocol::messages::alter_partition_response as told;
 use loglane_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 type Answer = Box<dyn FnOnce(Result<AlterPartitionResponse, Code>) + Send>;

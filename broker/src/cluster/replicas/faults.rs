@@ -75,7 +75,7 @@ fn strays(dir: &Path) -> Vec<PathBuf> {
 
 #[track_caller]
 fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
+    let began = runtime::now();
     while !holds() {
         assert!(began.elapsed() < LONG, "waited in vain until {what}");
         std::thread::sleep(Duration::from_millis(5));

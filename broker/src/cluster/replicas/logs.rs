@@ -4,9 +4,9 @@
 
 use crate::cluster::image::Topic;
 use crate::cluster::{Dir, Image};
+use crate::collections::HashMap;
 use loglane::{Error, Partition, Result, SettingsChange, TopicPartition, Uuid};
 use loglane_protocol::messages::BrokerId;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 const NOT_ASSIGNED: &str = "the cluster has no such replica on this broker";
@@ -24,7 +24,7 @@ pub(super) struct Logs<'a> {
 
 impl<'a> Logs<'a> {
     pub(super) fn new(dirs: &'a [Arc<Dir>]) -> Logs<'a> {
-        Logs { dirs, counts: HashMap::new(), strays: Vec::new(), has_removed: false }
+        Logs { dirs, counts: HashMap::default(), strays: Vec::new(), has_removed: false }
     }
 
     /// The directories that have a log of this name.

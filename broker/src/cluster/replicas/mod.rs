@@ -46,7 +46,9 @@ use super::image::Topic;
 use super::placing::{Assign, Placing};
 use super::throttle::Throttle;
 use super::{Dir, End, Fault, Image, LastRun, Node, Published};
+use crate::collections::HashMap;
 use crate::configs::Defaults;
+use crate::runtime;
 use crate::sync::RwLock;
 use crate::topics::TopicKey;
 use asking::Neighbours;
@@ -54,10 +56,9 @@ use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::BrokerId;
 use roles::Roles;
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Replicas are looked at this often when nothing happens.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -134,7 +135,7 @@ impl Replicas {
                 self.version.fetch_add(1, Ordering::Release);
                 applied(&image);
             }
-            let now = Instant::now();
+            let now = runtime::now();
             for replica in self.all() {
                 replica.look(now);
             }

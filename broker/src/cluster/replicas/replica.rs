@@ -13,6 +13,7 @@ use super::health::Health;
 use super::leading::{Answered, Assignment, Fetched, Leading, Wanted};
 use super::waiting::{Then, Waiting};
 use crate::cluster::Dir;
+use crate::runtime;
 use crate::sync::{Mutex, MutexGuard};
 use loglane::{LeaderEpoch, Offset, Partition, Uuid};
 use loglane_protocol::ResponseError as Code;
@@ -279,7 +280,7 @@ impl Replica {
         let Role::Leading(leading) = &mut state.role else {
             return Err(Code::NotLeaderOrFollower);
         };
-        let now = Instant::now();
+        let now = runtime::now();
         leading.fetched(&Fetched { by, broker_epoch, may_join, offset, start, log_end, now })?;
         let mut news = News::default();
         self.settle(&mut state, &mut news);
@@ -350,7 +351,7 @@ impl Replica {
     /// Draws the conclusions of a change.
     fn settle(&self, state: &mut State, news: &mut News) {
         let State { role: Role::Leading(leading), waiting, deleting, .. } = state else { return };
-        let now = Instant::now();
+        let now = runtime::now();
         let has_moved = leading.commit(self.log.durable_offset().0, now);
         let with = match leading.had_enough() {
             true => Ok(()),
@@ -388,7 +389,7 @@ impl Replica {
         if state.role.epoch() > now.epoch {
             return Ok(());
         }
-        let at = Instant::now();
+        let at = runtime::now();
         match &mut state.role {
             Role::Leading(leading) if leading.epoch() == now.epoch => {
                 leading.update(now, at);

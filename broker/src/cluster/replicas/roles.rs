@@ -12,10 +12,10 @@ use crate::cluster::fetchers::Fetchers;
 use crate::cluster::image::{Partition, Topic};
 use crate::cluster::placing::Placing;
 use crate::cluster::{Dir, Fault, Image, LastRun};
+use crate::collections::{HashMap, HashSet};
 use crate::configs::{Defaults, bring_in_line, min_in_sync};
 use loglane::{Error, Uuid};
 use loglane_protocol::messages::BrokerId;
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 const TIERED: &str = "remote.storage.enable";
@@ -54,10 +54,10 @@ impl<'a> Roles<'a> {
             has_noted_loss: last_run.is_suspect,
             last_run,
             before: None,
-            failed: HashSet::new(),
-            due: HashSet::new(),
-            unserved: HashMap::new(),
-            incomplete: HashSet::new(),
+            failed: HashSet::default(),
+            due: HashSet::default(),
+            unserved: HashMap::default(),
+            incomplete: HashSet::default(),
         }
     }
 
@@ -195,7 +195,7 @@ impl<'a> Roles<'a> {
         let is_tiered = own.get(TIERED).is_some_and(|on| on.trim().eq_ignore_ascii_case("true"));
         let min_in_sync = min_in_sync(defaults, own);
         let mut result = Ok(());
-        let (mut open, mut used) = (Vec::new(), HashSet::new());
+        let (mut open, mut used) = (Vec::new(), HashSet::default());
         for (number, partition) in here {
             if is_tiered {
                 self.refuse_tiered(topic, *number);

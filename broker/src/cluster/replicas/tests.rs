@@ -64,7 +64,7 @@ impl Cluster {
         let options = AppendOptions { durability: Durability::Durable, leader_epoch: Some(epoch) };
         let info = replica.log.append_records(["r"], options).unwrap();
         let then: Then = Box::new(move |result| tell.send(result).unwrap());
-        let until = Instant::now() + Duration::from_secs(3600);
+        let until = runtime::now() + Duration::from_secs(3600);
         replica.when_committed(epoch, info.last_offset.0 + 1, Some(until), then);
         told
     }
@@ -99,7 +99,7 @@ fn a_deletion_is_answered_when_the_follower_has_deleted_too() {
         let tell = tell.clone();
         replica.when_deleted(
             start,
-            Instant::now() + time,
+            runtime::now() + time,
             Box::new(move |result| tell.send((start, result)).unwrap()),
         );
     }
@@ -107,7 +107,7 @@ fn a_deletion_is_answered_when_the_follower_has_deleted_too() {
     assert!(told.try_recv().is_err());
     replica.fetched(OTHER, 20, 1, 3).unwrap();
     assert_eq!(told.try_iter().collect::<Vec<_>>(), [(1, Ok(()))]);
-    replica.look(Instant::now() + 2 * hour);
+    replica.look(runtime::now() + 2 * hour);
     assert_eq!(told.try_iter().collect::<Vec<_>>(), [(2, Err(Code::RequestTimedOut))]);
     assert!(replica.follow(4));
     assert_eq!(told.try_recv(), Ok((3, Err(Code::NotLeaderOrFollower))));
@@ -161,7 +161,7 @@ fn the_controller_decides_who_is_in_sync() {
     let replica = &cluster.replica;
     replica.lead(assignment(3, 7, &[ME, OTHER])).unwrap();
     replica.fetched(OTHER, 20, 0, 0).unwrap();
-    let late = Instant::now() + Duration::from_secs(3600);
+    let late = runtime::now() + Duration::from_secs(3600);
     replica.look(late);
     assert!(cluster.asked.try_recv().is_err(), "nobody has fallen behind by this broker's clock");
     replica.lead(assignment(3, 8, &[ME])).unwrap();

@@ -10,8 +10,10 @@ use super::{Replica, Replicas};
 use crate::cluster::Image;
 use crate::cluster::image::LOST;
 use crate::cluster::placing::Placing;
+use crate::collections::{HashMap, HashSet};
+use crate::runtime;
 use loglane::{DamagedRange, Uuid};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -71,7 +73,7 @@ pub(super) struct Round {
 
 impl<'a> Watch<'a> {
     pub(super) fn new(replicas: &'a Replicas, placing: Placing) -> Watch<'a> {
-        Watch { replicas, placing, watched: BTreeMap::new(), full: HashSet::new() }
+        Watch { replicas, placing, watched: BTreeMap::new(), full: HashSet::default() }
     }
 
     /// Has the next round look at a replica.
@@ -157,8 +159,8 @@ impl Told {
         let state = match recovery {
             Some(Recovery::Wait(ids)) => Some(State::Waiting(ids.iter().map(|id| id.0).collect())),
             Some(Recovery::HandOver(id)) => {
-                if self.asked.is_none_or(|asked| asked.elapsed() >= RETRY_BACKOFF) {
-                    self.asked = Some(Instant::now());
+                if self.asked.is_none_or(|asked| runtime::since(asked) >= RETRY_BACKOFF) {
+                    self.asked = Some(runtime::now());
                     let (epoch, partition_epoch) = (now.leader_epoch, now.partition_epoch);
                     let in_sync = vec![replica.neighbours.me, (id, -1)];
                     ask(&replica.neighbours, replica, Wanted { epoch, partition_epoch, in_sync });
@@ -180,7 +182,7 @@ impl Told {
             let (partition, path) = (log.name(), folder.display());
             if !is_copied {
                 tracing::warn!(%partition, folder = %path, "the log may lack records of the segments in this folder, so they are kept");
-            } else if let Err(error) = std::fs::remove_dir_all(&folder) {
+            } else if let Err(error) = runtime::files(|files| files.remove_dir_all(&folder)) {
                 tracing::warn!(%partition, folder = %path, %error, "cannot delete segments that were copied again");
             }
         }
@@ -206,7 +208,8 @@ impl Told {
             }
             return;
         };
-        let is_due = |at: &Instant| at.elapsed() >= LOG_INTERVAL && state != State::Incomplete;
+        let is_due =
+            |at: &Instant| runtime::since(*at) >= LOG_INTERVAL && state != State::Incomplete;
         if self.state.as_ref().is_some_and(|(told, at)| *told == state && !is_due(at)) {
             return;
         }
@@ -228,6 +231,6 @@ impl Told {
                 tracing::warn!(%partition, broker, "elected with a log that lacks records; handing the partition over to the broker with the longest log");
             }
         }
-        self.state = Some((state, Instant::now()));
+        self.state = Some((state, runtime::now()));
     }
 }

@@ -3,10 +3,10 @@
 #![forbid(unsafe_code)]
 
 use super::{Classic, Code, Limits, Now, Outcome, State, StrBytes, Ticket};
+use crate::collections::HashMap;
 use bytes::Bytes;
 use loglane_protocol::messages::leave_group_request::MemberIdentity;
 use loglane_protocol::messages::{HeartbeatRequest, SyncGroupRequest, SyncGroupResponse};
-use std::collections::HashMap;
 
 /// Who commits offsets.
 pub(crate) struct Committer<'a> {

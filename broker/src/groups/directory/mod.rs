@@ -13,6 +13,7 @@
 //! Groups are brought in line with both before anything else is committed ([`GroupLog::open`]).
 
 #![forbid(unsafe_code)]
+#![allow(clippy::disallowed_methods, reason = "the simulation has no shell")]
 
 mod answer;
 mod ask;

@@ -5,8 +5,9 @@
 
 use super::tasks::{Role, Task, Wanted, tasks_in};
 use super::topology::Part;
+use crate::collections::HashMap;
 use loglane_protocol::StrBytes;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A member as the assignor sees it.
 pub(super) struct Worker<'a> {
@@ -45,7 +46,7 @@ pub(super) fn assign(
 
 /// The workers that had a task, by their places.
 fn who_had(workers: &[Worker<'_>], role: Role) -> HashMap<Task, Vec<usize>> {
-    let mut had: HashMap<Task, Vec<usize>> = HashMap::new();
+    let mut had: HashMap<Task, Vec<usize>> = HashMap::default();
     for (place, worker) in workers.iter().enumerate() {
         tasks_in(worker.before, role).for_each(|task| had.entry(task).or_default().push(place));
     }
@@ -91,7 +92,7 @@ struct Process {
 
 impl Shares {
     fn new(workers: &[Worker<'_>], active: usize, all: usize) -> Shares {
-        let mut places: HashMap<&StrBytes, usize> = HashMap::new();
+        let mut places: HashMap<&StrBytes, usize> = HashMap::default();
         let mut processes: Vec<Process> = Vec::new();
         let mut process_of = Vec::with_capacity(workers.len());
         for (worker, Worker { process, .. }) in workers.iter().enumerate() {

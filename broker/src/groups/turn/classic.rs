@@ -11,7 +11,7 @@ use crate::groups::own;
 use crate::groups::records::{group_key, offset_key};
 use crate::groups::table::{Group, Members};
 use crate::net::Responder;
-use loglane::Uuid;
+use crate::runtime;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use loglane_protocol::messages::leave_group_request::MemberIdentity;
@@ -62,7 +62,7 @@ impl Turn<'_> {
             // Kafka's tools show this, and Java writes addresses so.
             client_host: StrBytes::from_string(format!("/{client_host}")),
             ticket: self.keep(answer),
-            unique: Uuid::new_v4().to_string(),
+            unique: runtime::random_id().to_string(),
         };
         let group = self.state.table.groups.entry(id.clone()).or_insert_with(|| Group {
             members: Members::Classic(Classic::new(now)),

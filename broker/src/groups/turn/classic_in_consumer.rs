@@ -10,7 +10,7 @@ use crate::groups::classic::Joining;
 use crate::groups::consumer::About;
 use crate::groups::table::Group;
 use crate::net::Responder;
-use loglane::Uuid;
+use crate::runtime;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::JoinGroupResponse;
 use loglane_protocol::messages::leave_group_request::MemberIdentity;
@@ -42,7 +42,7 @@ impl Turn<'_> {
             client_id,
             client_host: StrBytes::from_string(format!("/{client_host}")),
             ticket: 0,
-            unique: Uuid::new_v4().to_string(),
+            unique: runtime::random_id().to_string(),
         };
         let joined = self.with_consumers(id, |group, around| group.join(&joining, around));
         let (response, changes) = match joined.unwrap_or(Err(Code::UnknownMemberId)) {

@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::Turn;
+use crate::collections::HashMap;
 use crate::coordinator::{Change, Fate, coordinator_code, write_in_transaction};
 use crate::groups::Coordinator;
 use crate::groups::classic::Committer;
@@ -14,7 +15,6 @@ use crate::groups::{Code, NotStored};
 use crate::leader::Leader;
 use loglane::{Offset, Uuid};
 use loglane_protocol::StrBytes;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// An offset for a partition of a topic. The name is the topic's own, and not a part of a request.

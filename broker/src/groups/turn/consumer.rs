@@ -9,6 +9,7 @@ use crate::groups::consumer::{Around, Beat, Changes, ConsumerGroup, Matches, Ref
 use crate::groups::own;
 use crate::groups::recorded::{Conversion, to_log};
 use crate::groups::table::Members;
+use crate::runtime;
 use crate::security::Access;
 use crate::topics::Topics;
 use loglane::Uuid;
@@ -111,7 +112,7 @@ impl Turn<'_> {
             client_id: own(&from.client_id),
             // Kafka's tools show this, and Java writes addresses so.
             client_host: StrBytes::from_string(format!("/{}", from.client_host)),
-            new_id: StrBytes::from_string(Uuid::new_v4().to_string()),
+            new_id: StrBytes::from_string(runtime::random_id().to_string()),
             matches,
         };
         if request.member_epoch == 0 {

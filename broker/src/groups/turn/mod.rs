@@ -33,13 +33,14 @@ use super::load::load;
 use super::records::group_key;
 use super::share::ShareGroup;
 use super::table::{Group, Members, Table};
+use crate::collections::HashMap;
 use crate::context::Context;
 use crate::coordinator::{self, Change, Fate, State};
 use crate::net::Responder;
 use loglane::Partition;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 /// The groups of a partition, and the answers that wait for them.
 #[derive(Default)]
