@@ -10,15 +10,16 @@ use super::transaction::{Producer, State, Transaction};
 use crate::cluster::{Marking, Member};
 use crate::context::Context;
 use crate::coordinator::Fate;
+use crate::gather::Gather;
 use crate::internal::OFFSETS;
 use crate::leader::Uncommitted;
 use crate::sync::Mutex;
 use loglane::{Error, ProducerFault, TransactionMarker, TransactionOutcome};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::{BrokerId, TopicName};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 /// Gets the outcome of a request.
@@ -34,19 +35,26 @@ struct Ending {
     log: Arc<Log>,
     id: String,
     decided: Transaction,
-    /// How many partitions have no marker yet, and one more until all markers are under way.
-    left: AtomicUsize,
     reply: Mutex<Option<Reply>>,
     /// How often something could not be written.
     failures: AtomicU32,
 }
 
 /// A partition that is to get a marker.
-#[derive(Clone)]
 struct Place {
     topic: String,
     number: i32,
     coordinator_epoch: i32,
+    /// Waits for all partitions of the transaction. This one has the place `index` there.
+    all: Arc<Gather<()>>,
+    index: usize,
+}
+
+impl Place {
+    /// Notes that the partition has its marker, or needs none.
+    fn done(self) {
+        self.all.set(self.index, ());
+    }
 }
 
 /// Stores a decision, and carries it out when it is committed. That may be after the client has got an error for waiting too long.
@@ -72,28 +80,34 @@ pub(super) fn finish(turn: &Turn<'_>, id: &str, decided: Transaction) {
 
 impl Ending {
     fn new(turn: &Turn<'_>, id: &str, decided: Transaction, reply: Option<Reply>) -> Arc<Ending> {
-        let places: usize = decided.partitions.values().map(BTreeSet::len).sum();
         Arc::new(Ending {
             context: Arc::clone(turn.context),
             log: Arc::clone(turn.part),
             id: id.to_owned(),
             decided,
-            left: AtomicUsize::new(places + 1),
+
             reply: Mutex::new(reply),
             failures: AtomicU32::new(0),
         })
     }
 
     fn carry_out(self: &Arc<Ending>, coordinator_epoch: i32) {
-        let places = self.decided.partitions.iter().flat_map(|(topic, numbers)| {
-            numbers.iter().map(move |number| Place {
-                topic: topic.clone(),
-                number: *number,
-                coordinator_epoch,
-            })
+        let partitions = self.decided.partitions.iter();
+        let partitions =
+            partitions.flat_map(|(topic, all)| all.iter().map(move |number| (topic, *number)));
+        let this = Arc::clone(self);
+        let all = Gather::new(partitions.clone().count(), move |_| {
+            this.complete();
+            this.answer();
+        });
+        let places = partitions.enumerate().map(|(index, (topic, number))| Place {
+            topic: topic.clone(),
+            number,
+            coordinator_epoch,
+            all: Arc::clone(&all),
+            index,
         });
         self.mark(places.collect());
-        self.one_less();
     }
 
     /// Has the marker written to partitions.
@@ -117,7 +131,7 @@ impl Ending {
                     by_leader.entry(image.leader_of(topic, place.number)).or_default().push(place)
                 }
                 // The topic was deleted, and the records with it.
-                None => self.one_less(),
+                None => place.done(),
             }
         }
         for (leader, places) in by_leader {
@@ -139,7 +153,7 @@ impl Ending {
         for (place, answer) in places.into_iter().zip(answers) {
             match answer {
                 // A newer producer may write there only after this transaction has ended.
-                Ok(()) | Err(Code::InvalidProducerEpoch) => self.one_less(),
+                Ok(()) | Err(Code::InvalidProducerEpoch) => place.done(),
                 Err(code) => {
                     tracing::info!(
                         id = self.id,
@@ -160,14 +174,14 @@ impl Ending {
     fn append(self: &Arc<Ending>, place: Place) {
         let Some(topic) = self.context.topics.by_name(&place.topic) else {
             // The topic was deleted, and the records with it.
-            return self.one_less();
+            return place.done();
         };
         let this = Arc::clone(self);
         self.context.with_leader(&topic, place.number, move |leader| match leader {
             Ok(leader) => leader.append_marker(&this.marker(&place), move |end| {
                 this.appended(place, end.map(drop))
             }),
-            Err(Code::UnknownTopicOrPartition) => this.one_less(),
+            Err(Code::UnknownTopicOrPartition) => place.done(),
             Err(_) => this.mark_again(vec![place]),
         });
     }
@@ -194,7 +208,7 @@ impl Ending {
                     let producer_id = self.decided.producer_id;
                     self.log.with.transaction_ended(place.number, producer_id, is_committed);
                 }
-                self.one_less();
+                place.done();
             }
             // An Apache Kafka had the directory before, and has used a later epoch.
             Err(Uncommitted::Log(Error::Producer {
@@ -207,7 +221,7 @@ impl Ending {
             // A newer producer has written there. It may do so only after this transaction has ended.
             Err(Uncommitted::Log(Error::Producer { fault, .. })) => {
                 tracing::warn!(id = self.id, topic = place.topic, %fault, "a marker is out of date");
-                self.one_less();
+                place.done();
             }
             Err(error) => {
                 tracing::warn!(
@@ -231,14 +245,6 @@ impl Ending {
         let failures = self.failures.fetch_add(1, Ordering::Relaxed).min(10);
         let this = Arc::clone(self);
         self.context.timers.run_in((AGAIN * (1 << failures)).min(AGAIN_MAX), move || task(&this));
-    }
-
-    /// Counts a partition that has its marker. After the last one the transaction is over.
-    fn one_less(self: &Arc<Ending>) {
-        if self.left.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.complete();
-            self.answer();
-        }
     }
 
     /// Stores that the transaction is over. Nobody waits for this. The record is in the log before the next transaction, and if it is missing
