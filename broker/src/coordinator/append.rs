@@ -4,13 +4,12 @@
 
 use crate::leader::{Leader, Uncommitted};
 use bytes::Bytes;
-use loglane::format::{BatchBuilder, BatchFault, Codec};
+use loglane::format::{BatchBuilder, BatchFault, Codec, HEADER_BYTES};
 use loglane::{Offset, Partition, Records};
 use loglane_protocol::ResponseError as Code;
 
-/// A record has at most this number of bytes beside its key and its value, and a batch this number beside its records.
+/// A record has at most this number of bytes beside its key and its value.
 const RECORD_BYTES: usize = 24;
-const HEADER_BYTES: usize = 61;
 
 /// A key, and its value or a tombstone.
 pub(crate) type Change = (Bytes, Option<Bytes>);
@@ -63,24 +62,29 @@ pub(super) fn batches(
 ) -> Result<Bytes, NotStored> {
     let config = log.config();
     let (batch_max, all_max) = (config.batch_bytes_max as usize, config.segment_bytes as usize);
-    let (mut all, mut rest) = (Vec::new(), changes);
-    while !rest.is_empty() {
-        let mut bytes = HEADER_BYTES;
-        let fitting = rest.iter().take_while(|(key, value)| {
-            bytes += RECORD_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
-            bytes <= batch_max || !may_split
-        });
-        let (first, later) = rest.split_at(fitting.count().max(1));
-        let batch = batch_of(BatchBuilder::new(Codec::None), now_ms, first)?;
+    let mut all = Vec::new();
+    for some in split(changes, if may_split { batch_max } else { usize::MAX }) {
+        let batch = batch_of(BatchBuilder::new(Codec::None), now_ms, some)?;
         if batch.len() > batch_max || all.len() + batch.len() > all_max {
             let (partition, bytes) = (log.name(), all.len() + batch.len());
             tracing::warn!(%partition, bytes, "a request is refused, since its records are too large for max.message.bytes or segment.bytes");
             return Err(NotStored::Failed(Code::MessageTooLarge));
         }
         all.extend_from_slice(&batch);
-        rest = later;
     }
     Ok(all.into())
+}
+
+/// Splits changes into those of one batch each. A batch has at most `bytes_max` bytes, or one change.
+pub(crate) fn split(mut rest: &[Change], bytes_max: usize) -> impl Iterator<Item = &[Change]> {
+    std::iter::from_fn(move || {
+        let mut bytes = HEADER_BYTES;
+        let fitting = rest.iter().take_while(|(key, value)| {
+            bytes += RECORD_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
+            bytes <= bytes_max
+        });
+        rest.split_off(..fitting.count().max(1))
+    })
 }
 
 /// Appends changes that become valid when the transaction of this producer is committed. `done` runs when they are on this broker's disk, and

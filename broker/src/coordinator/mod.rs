@@ -29,7 +29,7 @@ mod turn;
 mod writes;
 
 pub(crate) use append::{
-    Change, NotStored, built, coordinator_code, records, write_in_transaction,
+    Change, NotStored, built, coordinator_code, records, split, write_in_transaction,
 };
 pub(crate) use part::{Part, State};
 pub(crate) use record::{numbered, read_key, read_value, write_key, write_value};

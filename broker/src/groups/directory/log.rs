@@ -8,7 +8,7 @@ use super::super::table::{Group, Table};
 use super::{Lowered, Place, Places, bring_in_line, groups};
 use crate::Options;
 use crate::clock::Now;
-use crate::coordinator::{Change, built, partition_of};
+use crate::coordinator::{Change, built, partition_of, split};
 use crate::internal::{OFFSETS, SHARE_GROUPS, partitions_of, settings};
 use loglane::format::{BatchBuilder, Codec};
 use loglane::io::SystemClock;
@@ -19,7 +19,7 @@ use loglane_protocol::StrBytes;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// Bytes of keys and values in one batch, about: far below the largest batch that a topic takes.
+/// The size of a batch, far below the largest batch that a topic takes.
 const BATCH_BYTES: usize = 256 << 10;
 /// So much may be appended to a partition before it is compacted.
 pub(super) const GROWN_BYTES: u64 = if cfg!(test) { 8 << 10 } else { 1 << 20 };
@@ -255,16 +255,7 @@ impl<'e> GroupLog<'e> {
     }
 
     pub(super) fn append_to(&self, partition: &Partition, changes: &[Change]) -> Result<()> {
-        let size =
-            |(key, value): &Change| key.len() + value.as_ref().map_or(0, |value| value.len());
-        let mut rest = changes;
-        while !rest.is_empty() {
-            let mut bytes = 0;
-            let fits = rest.iter().take_while(|change| {
-                bytes += size(change);
-                bytes <= BATCH_BYTES
-            });
-            let (some, later) = rest.split_at(fits.count().max(1).min(rest.len()));
+        for some in split(changes, BATCH_BYTES) {
             let batch = built(BatchBuilder::new(Codec::None), self.now.date_ms, some);
             let batch = batch.map_err(|fault| Error::InvalidBatch {
                 partition: partition.name().to_string(),
@@ -273,7 +264,6 @@ impl<'e> GroupLog<'e> {
             })?;
             let end = partition.append(batch, AppendOptions::durable())?.last_offset.0 + 1;
             partition.set_high_watermark(Offset(end));
-            rest = later;
         }
         Ok(())
     }
