@@ -6,6 +6,7 @@ use super::progress::{Key, Order, Progress};
 use super::stored::Stored;
 use crate::coordinator::{Change, partition_of};
 use loglane::{Error, StoredRecord};
+use std::path::Path;
 
 /// What some partitions of `__share_group_state` say.
 #[derive(Default)]
@@ -18,16 +19,25 @@ impl StoredStates {
     }
 
     /// Takes in the records of a partition. After an error it goes on with the next ones, and returns the first error.
+    ///
+    /// A record that is not understood is an [`Error::Format`], which names `path`: a state without it would be wrong, and so would what is
+    /// written from it.
     pub(crate) fn read(
         &mut self,
+        path: &Path,
         records: impl Iterator<Item = Result<StoredRecord, Error>>,
     ) -> Result<(), Error> {
         let mut result = Ok(());
         for record in records {
             match record {
-                Ok(StoredRecord { key, value, .. }) => {
-                    // The coordinator leaves out a record of an unknown kind too.
-                    let _ = self.0.replay(key.as_deref().unwrap_or_default(), value.as_deref());
+                Ok(StoredRecord { offset, key, value, .. }) => {
+                    if self.0.replay(key.as_deref().unwrap_or_default(), value.as_deref()).is_none()
+                    {
+                        let reason = format!(
+                            "the record at offset {offset} is no share state that this version can read"
+                        );
+                        result = result.and(Err(Error::Format { path: path.to_owned(), reason }));
+                    }
                 }
                 // A running broker has pruned the log, and later snapshots say the same.
                 Err(Error::OffsetOutOfRange { .. }) => {}

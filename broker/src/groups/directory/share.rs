@@ -71,8 +71,11 @@ impl GroupsView {
         let mut states = StoredStates::default();
         view.failed().values().for_each(|error| self.note_damage(error));
         for partition in view.partitions().values() {
-            match states.read(partition.records(partition.log_start_offset())) {
-                Err(error @ Error::Damaged { .. }) => self.note_damage(&error),
+            let path = self.dir().join(partition.name().to_string());
+            match states.read(&path, partition.records(partition.log_start_offset())) {
+                Err(error @ (Error::Damaged { .. } | Error::Format { .. })) => {
+                    self.note_damage(&error)
+                }
                 read => read?,
             }
         }
@@ -106,8 +109,8 @@ impl GroupLog<'_> {
             starts.push((key, offset.0));
         }
         known.next_epoch();
-        self.store_share(&id, known)?;
         let mut states = self.states()?;
+        self.store_share(&id, known)?;
         for (key, start) in starts {
             let progress = Progress::at(start, known.epoch());
             self.store_state(&key, states.replace(&key, progress, self.now.date_ms))?;
@@ -125,8 +128,8 @@ impl GroupLog<'_> {
         goes: impl Fn(&str) -> bool,
     ) -> Result<()> {
         let topics = group.begin_deleting(|_, name| goes(name));
-        self.store_share(id, group)?;
         let mut states = self.states()?;
+        self.store_share(id, group)?;
         let keys = states.all().map(|(key, _)| key);
         let keys = keys.filter(|key| key.group == *id && topics.contains(&key.topic));
         for key in keys.cloned().collect::<Vec<_>>() {
@@ -169,7 +172,8 @@ impl GroupLog<'_> {
         let mut states = StoredStates::default();
         for number in 0..self.count_of(SHARE_GROUPS) {
             let partition = self.partition(SHARE_GROUPS, number)?;
-            states.read(partition.records(partition.log_start_offset()))?;
+            let path = self.engine.dir().join(partition.name().to_string());
+            states.read(&path, partition.records(partition.log_start_offset()))?;
         }
         Ok(states)
     }

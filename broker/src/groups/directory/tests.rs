@@ -5,7 +5,9 @@
 use super::log::GROWN_BYTES;
 use super::*;
 use crate::coordinator::partition_of;
-use crate::internal::OFFSETS;
+use crate::groups::recorded::to_log;
+use crate::groups::share::ShareGroup;
+use crate::internal::{OFFSETS, SHARE_GROUPS};
 use loglane::{AppendOptions, Config, Cut, NewRecord, Partition, SettingsChange};
 use std::path::Path;
 
@@ -165,4 +167,37 @@ fn commits_without_end_do_not_fill_the_disk() {
     let bytes = engine.partition(OFFSETS, number).unwrap().stat().bytes;
     assert!(bytes < 5 * GROWN_BYTES, "{bytes} bytes");
     assert!(log.places("g").unwrap().unwrap().values().all(|place| place.offset == Offset(29)));
+}
+
+#[test]
+fn share_states_are_not_changed_after_a_record_that_cannot_be_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = engine(dir.path());
+    let starts = [(engine.create_topic("t", 1).unwrap()[0].name().clone(), Offset(0))];
+    let (log, _) = GroupLog::open(&engine).unwrap();
+    let mut group = ShareGroup::default();
+    group.next_epoch();
+    log.append("g", to_log(&"g".into(), &group.take_changes())).unwrap();
+    assert!(log.reset_share("g", &starts).unwrap());
+
+    // The group's snapshot again, with a value of a version that does not exist.
+    let states =
+        (0..log.count_of(SHARE_GROUPS)).map(|number| log.partition(SHARE_GROUPS, number).unwrap());
+    let states = states.max_by_key(Partition::log_end_offset).unwrap();
+    let key = states.records(Offset(0)).next().unwrap().unwrap().key.unwrap();
+    log.append_to(&states, &[(key.to_vec().into(), Some(vec![0, 99].into()))]).unwrap();
+    let end = states.log_end_offset();
+    let cause = format!("{}: the record at offset {} is no share state", states.name(), end.0 - 1);
+
+    let refused = log.reset_share("g", &starts).unwrap_err().to_string();
+    assert!(refused.contains(&cause), "{refused}");
+    assert!(log.delete("g", Deletion::Group).is_err());
+    assert_eq!(states.log_end_offset(), end);
+    let mut view = GroupsView::open(dir.path(), Some("g")).unwrap();
+    assert_eq!(
+        view.share_places("g").unwrap().unwrap().len(),
+        1,
+        "the group has its partition still"
+    );
+    assert!(view.damage().any(|damage| damage.contains(&cause)));
 }
