@@ -24,6 +24,7 @@
 //! | `configs` | Kafka's settings as its tools name and show them, and the options of a broker |
 //! | `metadata` | what Apache Kafka knows of a cluster, for the way there and back |
 //! | `monitor` | metrics for Prometheus, and a page for people |
+//! | `tools` | what the commands of the program need: the groups of a directory, and a share consumer |
 //! | `properties` | Kafka's `server.properties` |
 //!
 //! Modules know each other one way: `api` and `monitor` know `broker`, which knows the coordinators, and these know `context` and `net`.
@@ -73,17 +74,17 @@ mod shares;
 mod store;
 mod sync;
 mod threads;
+mod tools;
 mod topics;
 mod transactions;
 
 pub use configs::{Options, settings};
 pub use error::Error;
-#[doc(hidden)]
-pub use groups::directory;
+
 pub use listener::Listener;
 pub use monitor::metrics;
 pub use properties::{Properties, Told};
 pub use security::{ClientCertificate, Mechanism, SecurityOptions, Users};
 pub use server::Server;
 #[doc(hidden)]
-pub use shares::worker;
+pub use tools::{directory, worker};

@@ -155,7 +155,7 @@ const ARROWS_OF_BROKER: [(&str, &[&str]); 10] = [
     ("broker/src/groups/", &["api", "broker", "monitor", "server", "transactions"]),
     ("broker/src/transactions/", &["api", "broker", "monitor", "net", "server"]),
     ("broker/src/shares/", &["api", "broker", "groups", "monitor", "server"]),
-    ("broker/src/api/", &["monitor", "server"]),
+    ("broker/src/api/", &["monitor", "server", "tools"]),
 ];
 
 const FILE_LINES_MAX: usize = 800;

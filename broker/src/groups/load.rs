@@ -15,7 +15,7 @@ const READ_BYTES: u64 = 1 << 20;
 ///
 /// Below the last stable offset the engine knows how each transaction has ended, also when compaction has removed
 /// its marker. Behind it are the records of transactions that are still open, among others that are valid.
-pub(super) fn load(partition: &Partition, now: Now) -> Result<Table, Code> {
+pub(crate) fn load(partition: &Partition, now: Now) -> Result<Table, Code> {
     let mut table = Table::default();
     let mut from = partition.log_start_offset();
     for isolation in [Isolation::ReadCommitted, Isolation::HighWatermark] {
@@ -48,7 +48,7 @@ pub(super) fn load(partition: &Partition, now: Now) -> Result<Table, Code> {
 }
 
 /// Takes in the records of a batch. Those of a transaction that is not decided wait for its marker.
-pub(super) fn replay(
+pub(crate) fn replay(
     table: &mut Table,
     batch: &Batch<'_>,
     is_decided: bool,

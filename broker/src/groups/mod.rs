@@ -18,17 +18,17 @@
 mod answers;
 mod classic;
 mod consumer;
-pub mod directory;
+
 mod expiry;
-mod load;
+pub(crate) mod load;
 mod modern;
 mod offsets;
 mod progress;
-mod recorded;
-mod records;
-mod share;
+pub(crate) mod recorded;
+pub(crate) mod records;
+pub(crate) mod share;
 mod streams;
-mod table;
+pub(crate) mod table;
 mod turn;
 
 pub(crate) use answers::refuse_join;
@@ -54,7 +54,7 @@ type Coordinator = Part<Shard>;
 
 /// All groups of this broker.
 pub(crate) struct Groups {
-    context: Arc<Context>,
+    pub(crate) context: Arc<Context>,
     topic: InternalTopic<Shard>,
 }
 

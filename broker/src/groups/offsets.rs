@@ -8,7 +8,7 @@ use loglane_protocol::StrBytes;
 use std::collections::BTreeMap;
 
 #[derive(Default, Debug)]
-pub(super) struct Offsets {
+pub(crate) struct Offsets {
     topics: BTreeMap<StrBytes, BTreeMap<i32, Entry>>,
 }
 
@@ -69,7 +69,7 @@ impl Offsets {
     }
 
     /// All partitions that have a valid offset.
-    pub(super) fn all(
+    pub(crate) fn all(
         &self,
         is_stable: bool,
     ) -> impl Iterator<Item = (&StrBytes, Vec<(i32, Found<'_>)>)> {
@@ -131,7 +131,7 @@ impl Offsets {
     }
 
     /// Partitions for which a deletion needs a tombstone.
-    pub(super) fn partitions(&self) -> Vec<(StrBytes, i32)> {
+    pub(crate) fn partitions(&self) -> Vec<(StrBytes, i32)> {
         let topics = self.topics.iter();
         let all = topics.flat_map(|(topic, entries)| entries.keys().map(|p| (topic.clone(), *p)));
         all.collect()

@@ -14,7 +14,7 @@ use loglane_protocol::messages::{ConsumerGroupMemberMetadataKey, GroupMetadataKe
 use loglane_protocol::{Message, StrBytes};
 
 /// What a record of a group is about.
-pub(super) trait Subject: Clone + Ord + Send + 'static {
+pub(crate) trait Subject: Clone + Ord + Send + 'static {
     /// The subject of a record of this kind; `part` is what its key has behind the group. `None` if the key lacks it.
     fn new(kind: i16, part: Option<StrBytes>) -> Option<Self>;
 
@@ -47,10 +47,10 @@ pub(super) fn write(value: &impl Message) -> Bytes {
 }
 
 /// Records to write, in this order; `None` is a tombstone.
-pub(super) type Changes<S> = Vec<(S, Option<Bytes>)>;
+pub(crate) type Changes<S> = Vec<(S, Option<Bytes>)>;
 
 /// Changes as the log has them.
-pub(super) fn to_log<S: Subject>(id: &StrBytes, changes: &Changes<S>) -> Vec<Change> {
+pub(crate) fn to_log<S: Subject>(id: &StrBytes, changes: &Changes<S>) -> Vec<Change> {
     changes.iter().map(|(about, value)| (about.key(id.clone()), value.clone())).collect()
 }
 

@@ -29,7 +29,7 @@ const OFFSET_OF_OLD: i16 = 0;
 const OFFSET: i16 = 1;
 const GROUP: i16 = 2;
 /// The time to expire of an offset that stays until somebody deletes it.
-pub(super) const NEVER: i64 = i64::MAX;
+pub(crate) const NEVER: i64 = i64::MAX;
 
 /// What a record is about.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -126,7 +126,7 @@ impl Key {
     }
 }
 
-pub(super) fn offset_key(
+pub(crate) fn offset_key(
     group: impl Into<StrBytes>,
     topic: impl Into<StrBytes>,
     partition: i32,
@@ -155,7 +155,7 @@ impl Committed {
         })
     }
 
-    pub(super) fn write(&self) -> Bytes {
+    pub(crate) fn write(&self) -> Bytes {
         // Version 1 has a time to expire, and no id.
         let is_old = |time: i64| time != NEVER || self.topic_id.is_nil();
         let version = if self.expires_ms.is_some_and(is_old) { 1 } else { 4 };

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Who is in a group, by the protocol that it speaks.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "most groups speak the classic protocol")]
-pub(super) enum Members {
+pub(crate) enum Members {
     Classic(Classic),
     Consumer(Box<ConsumerGroup>),
     /// Threads of an application of Kafka Streams.
@@ -35,11 +35,11 @@ impl Default for Members {
 }
 
 #[derive(Default, Debug)]
-pub(super) struct Group {
-    pub(super) members: Members,
-    pub(super) offsets: Offsets,
+pub(crate) struct Group {
+    pub(crate) members: Members,
+    pub(crate) offsets: Offsets,
     /// The log has a record of it, and not only of its offsets.
-    pub(super) is_stored: bool,
+    pub(crate) is_stored: bool,
     /// It is empty for the classic protocol.
     pub(super) records: Records,
 }
@@ -87,7 +87,7 @@ impl Group {
     }
 
     /// The group, if it is a share group.
-    pub(super) fn share(&mut self) -> Option<&mut ShareGroup> {
+    pub(crate) fn share(&mut self) -> Option<&mut ShareGroup> {
         match &mut self.members {
             Members::Share(group) => Some(group),
             _ => None,
@@ -123,7 +123,7 @@ impl Group {
         }
     }
 
-    pub(super) fn is_classic(&self) -> bool {
+    pub(crate) fn is_classic(&self) -> bool {
         matches!(self.members, Members::Classic(_))
     }
 
@@ -174,7 +174,7 @@ impl Group {
     }
 
     /// Tombstones for the group itself.
-    pub(super) fn tombstones(&self, id: &StrBytes) -> Vec<Change> {
+    pub(crate) fn tombstones(&self, id: &StrBytes) -> Vec<Change> {
         match &self.members {
             Members::Classic(_) => vec![(group_key(id.clone()), None)],
             Members::Consumer(group) => to_log(id, &group.tombstones()),
@@ -185,8 +185,8 @@ impl Group {
 }
 
 #[derive(Default, Debug)]
-pub(super) struct Table {
-    pub(super) groups: HashMap<StrBytes, Group>,
+pub(crate) struct Table {
+    pub(crate) groups: HashMap<StrBytes, Group>,
     /// Groups with offsets that wait for a producer's transaction to end.
     pending: HashMap<i64, BTreeSet<StrBytes>>,
 }

@@ -21,7 +21,6 @@
 //! | `states.rs`, `wire.rs` | how that reaches the coordinator |
 //! | `stored.rs` | the coordinator |
 //! | `directory.rs` | its records, for the program |
-//! | `worker.rs` | the client behind `loglane consume --share-group` |
 
 #![forbid(unsafe_code)]
 
@@ -36,7 +35,6 @@ mod stored;
 mod taking;
 mod window;
 mod wire;
-pub mod worker;
 
 pub(crate) use directory::StoredStates;
 pub(crate) use progress::{Key, Order, Progress};
@@ -44,7 +42,7 @@ pub(crate) use queue::{Queue, Waiter};
 pub(crate) use session::{Session, Sessions};
 pub(crate) use states::States;
 pub(crate) use taking::{Supply, Taken, Wish};
-pub(crate) use window::{Counts, Verdicts};
+pub(crate) use window::{ACCEPT, Counts, RELEASE, RENEW, Verdicts};
 pub(crate) use wire::Call;
 
 use crate::collections::HashMap;

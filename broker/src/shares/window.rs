@@ -25,10 +25,10 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Kafka's numbers of what a worker says of a record. A gap is an offset without a record.
 const GAP: i8 = 0;
-pub(super) const ACCEPT: i8 = 1;
-pub(super) const RELEASE: i8 = 2;
+pub(crate) const ACCEPT: i8 = 1;
+pub(crate) const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
-pub(super) const RENEW: i8 = 4;
+pub(crate) const RENEW: i8 = 4;
 /// A response passes over at most this many records of other workers, since it has their bytes too.
 const PASSED_MAX: i64 = 64;
 /// At most this many runs lie before the records in flight, since each snapshot of the coordinator has them all.

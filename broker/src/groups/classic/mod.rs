@@ -77,7 +77,7 @@ impl State {
 }
 
 #[derive(Default, Debug)]
-pub(super) struct Classic {
+pub(crate) struct Classic {
     state: State,
     since: Option<LastUse>,
     /// `None` until somebody has joined: such a group only keeps offsets.

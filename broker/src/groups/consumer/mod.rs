@@ -101,7 +101,7 @@ pub(super) struct Beat<'a> {
 }
 
 #[derive(Default, Debug)]
-pub(super) struct ConsumerGroup {
+pub(crate) struct ConsumerGroup {
     value: GroupValue,
     target: TargetEpoch,
     pub(super) members: Members<Profile>,

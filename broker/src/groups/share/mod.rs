@@ -48,7 +48,7 @@ pub(super) struct Around<'a> {
 }
 
 #[derive(Default, Debug)]
-pub(super) struct ShareGroup {
+pub(crate) struct ShareGroup {
     epoch: i32,
     /// It differs when a topic that members read has other partitions, or when more of these have a state.
     hash: i64,
@@ -89,7 +89,7 @@ impl ShareGroup {
         if self.is_empty() { "Empty" } else { "Stable" }
     }
 
-    pub(super) fn epoch(&self) -> i32 {
+    pub(crate) fn epoch(&self) -> i32 {
         self.epoch
     }
 
@@ -119,7 +119,7 @@ impl ShareGroup {
     }
 
     /// Begins an epoch. The next heartbeat makes its assignment.
-    pub(super) fn next_epoch(&mut self) {
+    pub(crate) fn next_epoch(&mut self) {
         (self.epoch, self.seen_version) = (self.epoch.max(1) + 1, None);
         self.changed.insert(About::Group);
     }
@@ -286,7 +286,7 @@ impl ShareGroup {
     }
 
     /// Notes that a partition is to get a state.
-    pub(super) fn begin(&mut self, topic: Uuid, name: &StrBytes, number: i32) {
+    pub(crate) fn begin(&mut self, topic: Uuid, name: &StrBytes, number: i32) {
         self.names.insert(topic, name.clone());
         self.deleting.remove(&topic);
         self.initializing.entry(topic).or_default().insert(number);
@@ -316,7 +316,7 @@ impl ShareGroup {
     }
 
     /// Notes that a partition has its state.
-    pub(super) fn finish(&mut self, topic: &Uuid, number: i32) {
+    pub(crate) fn finish(&mut self, topic: &Uuid, number: i32) {
         let Some(numbers) = self.initializing.get_mut(topic) else { return };
         if numbers.remove(&number) {
             if numbers.is_empty() {
@@ -333,7 +333,7 @@ impl ShareGroup {
     }
 
     /// The partitions that have a state, each with the id of its topic.
-    pub(super) fn named_partitions(&self) -> impl Iterator<Item = (TopicPartition, Uuid)> {
+    pub(crate) fn named_partitions(&self) -> impl Iterator<Item = (TopicPartition, Uuid)> {
         self.initialized.iter().flat_map(move |(id, numbers)| {
             numbers.iter().filter_map(move |number| {
                 let name = TopicPartition::new(self.names.get(id)?, number.unsigned_abs());
@@ -343,7 +343,7 @@ impl ShareGroup {
     }
 
     /// Notes that the states of some topics are being deleted, and returns those that have any.
-    pub(super) fn begin_deleting(&mut self, is_meant: impl Fn(&Uuid, &str) -> bool) -> Vec<Uuid> {
+    pub(crate) fn begin_deleting(&mut self, is_meant: impl Fn(&Uuid, &str) -> bool) -> Vec<Uuid> {
         let meant = self.names.iter().filter(|(id, name)| is_meant(id, name));
         let meant: Vec<Uuid> = meant.map(|(id, _)| *id).collect();
         for id in &meant {
@@ -356,7 +356,7 @@ impl ShareGroup {
     }
 
     /// Forgets a topic that is deleted, or whose states are.
-    pub(super) fn forget(&mut self, id: &Uuid) {
+    pub(crate) fn forget(&mut self, id: &Uuid) {
         self.initializing.remove(id);
         self.initialized.remove(id);
         self.deleting.remove(id);

@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 
 /// What a record is about. Kafka wants values in this order, and tombstones in the opposite one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(in crate::groups) enum About {
+pub(crate) enum About {
     Group,
     Partitions,
     Member(StrBytes),
@@ -81,7 +81,7 @@ impl Recorded for ShareGroup {
 
 impl ShareGroup {
     /// The records of all changes since the last call.
-    pub(in crate::groups) fn take_changes(&mut self) -> Changes<About> {
+    pub(crate) fn take_changes(&mut self) -> Changes<About> {
         let changed = std::mem::take(&mut self.changed);
         self.records(changed)
     }

@@ -61,7 +61,7 @@ pub(super) struct Around<'a> {
 }
 
 #[derive(Debug)]
-pub(super) struct StreamsGroup {
+pub(crate) struct StreamsGroup {
     value: StreamsGroupMetadataValue,
     target: StreamsGroupTargetAssignmentMetadataValue,
     topology: Option<StreamsGroupTopologyValue>,

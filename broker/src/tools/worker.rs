@@ -6,8 +6,8 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods, reason = "this client is no part of a broker")]
 
-use super::window::{ACCEPT, RELEASE, RENEW};
 use crate::cluster::{Address, Connection, End, Way};
+use crate::shares::{ACCEPT, RELEASE, RENEW};
 use bytes::Bytes;
 use loglane::{Uuid, topic_id_text};
 use loglane_protocol::ResponseError as Code;

@@ -29,10 +29,10 @@ pub use log::{Deletion, GroupLog};
 pub use share::{SharePlace, SharePlaces};
 pub use view::GroupsView;
 
-use super::offsets::Found;
-use super::records::{Committed, NEVER};
-use super::table::{Group, Table};
 use crate::Options;
+use crate::groups::Found;
+use crate::groups::records::{Committed, NEVER};
+use crate::groups::table::{Group, Table};
 use loglane::{Cursor, Engine, Handover, Offset, TopicPartition, Uuid};
 use loglane_protocol::StrBytes;
 use std::collections::BTreeMap;

@@ -5,11 +5,11 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::recorded::to_log;
-use super::super::share::ShareGroup;
-use super::super::table::{Group, Members};
 use super::{GroupLog, GroupsView, Lowered};
 use crate::coordinator::Change;
+use crate::groups::recorded::to_log;
+use crate::groups::share::ShareGroup;
+use crate::groups::table::{Group, Members};
 use crate::internal::SHARE_GROUPS;
 use crate::shares::{Key, Progress, StoredStates};
 use loglane::{Error, Offset, Result, TopicPartition, Uuid, View};

@@ -2,13 +2,13 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::load::load;
-use super::super::records::{NEVER, offset_key};
-use super::super::table::{Group, Table};
 use super::{Lowered, Place, Places, bring_in_line, groups};
 use crate::Options;
 use crate::clock::Now;
 use crate::coordinator::{Change, built, partition_of, split};
+use crate::groups::load::load;
+use crate::groups::records::{NEVER, offset_key};
+use crate::groups::table::{Group, Table};
 use crate::internal::{OFFSETS, SHARE_GROUPS, partitions_of, settings};
 use loglane::format::{BatchBuilder, Codec};
 use loglane::io::SystemClock;

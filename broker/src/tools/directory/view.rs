@@ -2,11 +2,11 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::load::replay;
-use super::super::table::Table;
 use super::{Lowered, Places, bring_in_line, groups};
 use crate::clock::Now;
 use crate::coordinator::partition_of;
+use crate::groups::load::replay;
+use crate::groups::table::Table;
 use crate::internal::OFFSETS;
 use loglane::format::Batches;
 use loglane::{Error, FetchOptions, Handover, Offset, PartitionView, Result, TopicPartition, View};
