@@ -54,7 +54,7 @@ impl Broker {
     pub(crate) fn follow_cluster(&self, deleted: &[TopicName]) {
         self.groups.load();
         self.transactions.load();
-        self.shares.states.load();
+        self.shares.persister.load();
         self.shares.follow_topics();
         deleted.iter().for_each(|name| self.topic_deleted(name));
     }
@@ -65,7 +65,7 @@ impl Broker {
         match name {
             internal::OFFSETS => return self.groups.make_topic(),
             internal::TRANSACTIONS => return self.transactions.make_topic(),
-            internal::SHARE_GROUPS => return self.shares.states.make_topic(),
+            internal::SHARE_GROUPS => return self.shares.persister.make_topic(),
             _ => {}
         }
         match self.topics.create(name, self.options.partitions, &SettingsChange::new()) {

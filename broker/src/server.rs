@@ -244,7 +244,7 @@ impl Server {
         self.broker.topics.stop_opening();
         self.broker.groups.stop();
         self.broker.transactions.stop();
-        self.broker.shares.states.stop();
+        self.broker.shares.persister.stop();
         self.broker.jobs.end();
         self.broker.admin.end();
         self.broker.timers.end();

@@ -92,7 +92,7 @@ fn a_transaction_goes_on_after_a_restart() {
     let server = start(dir.path());
     let mut client = Client::new(&server);
     client.make_topic("a");
-    // The longest time that there is: `transactions/due.rs` tests what ends by itself.
+    // The longest time that there is: `transactions/expiration.rs` tests what ends by itself.
     let mut producer = Producer::new(&mut client, "id", 900_000);
     assert_eq!(producer.send(&mut client, "a", 0, 12), 0);
     drop(client);

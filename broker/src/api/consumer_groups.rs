@@ -69,9 +69,9 @@ fn beat(
     matches: Option<Matches>,
     answer: Responder,
 ) {
-    broker.groups.run(&request.group_id.clone(), move |turn| match turn {
-        Ok(turn) => {
-            turn.consumer_heartbeat(&request, from, matches, |result| respond(answer, result));
+    broker.groups.run(&request.group_id.clone(), move |shard| match shard {
+        Ok(shard) => {
+            shard.consumer_heartbeat(&request, from, matches, |result| respond(answer, result));
         }
         Err(code) => respond(answer, Err(code.into())),
     });
@@ -161,9 +161,9 @@ fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result
     let is_on = Protocol::Consumer.is_on(broker).then_some(()).ok_or(Code::UnsupportedVersion);
     for (place, id) in request.group_ids.into_iter().enumerate() {
         let (described, access) = (Arc::clone(&described), access.clone());
-        broker.groups.run(&id.clone(), move |turn| {
+        broker.groups.run(&id.clone(), move |shard| {
             let may_know = is_on.and(access.group(Operation::Describe, &id));
-            let found = may_know.and(turn).map(|turn| turn.describe_consumers(&id));
+            let found = may_know.and(shard).map(|shard| shard.describe_consumers(&id));
             let found = found.and_then(|group| knows_topics(&access, group));
             let missing = DescribedGroup::default().with_group_id(id.clone());
             described.set(

@@ -58,8 +58,8 @@ fn join(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(),
         return Ok(());
     }
     let client_id = request.client_id.unwrap_or_default();
-    broker.groups.run(&body.group_id.clone(), move |turn| match turn {
-        Ok(turn) => turn.join(&body, client_id, &request.client.host, answer),
+    broker.groups.run(&body.group_id.clone(), move |shard| match shard {
+        Ok(shard) => shard.join(&body, client_id, &request.client.host, answer),
         Err(code) => refuse_join(answer, &body, code),
     });
     Ok(())
@@ -91,8 +91,8 @@ fn sync(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(),
         refuse(answer, code);
         return Ok(());
     }
-    broker.groups.run(&request.group_id.clone(), move |turn| match turn {
-        Ok(turn) => turn.sync(&request, answer),
+    broker.groups.run(&request.group_id.clone(), move |shard| match shard {
+        Ok(shard) => shard.sync(&request, answer),
         Err(code) => refuse(answer, code),
     });
     Ok(())
@@ -112,8 +112,8 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Resul
         respond(answer, Err(code));
         return Ok(());
     }
-    broker.groups.run(&request.group_id.clone(), move |turn| {
-        respond(answer, turn.and_then(|turn| turn.heartbeat(&request)));
+    broker.groups.run(&request.group_id.clone(), move |shard| {
+        respond(answer, shard.and_then(|shard| shard.heartbeat(&request)));
     });
     Ok(())
 }
@@ -133,10 +133,10 @@ fn leave(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<()
         ..3 => vec![MemberIdentity::default().with_member_id(request.member_id)],
         _ => request.members,
     };
-    broker.groups.run(&request.group_id.clone(), move |turn| match turn {
-        Ok(turn) => {
+    broker.groups.run(&request.group_id.clone(), move |shard| match shard {
+        Ok(shard) => {
             let asked = members.clone();
-            turn.leave(&request.group_id, &asked, move |left| answer_leave(answer, members, left));
+            shard.leave(&request.group_id, &asked, move |left| answer_leave(answer, members, left));
         }
         Err(code) => answer.send(&LeaveGroupResponse::default().with_error_code(code.code())),
     });
@@ -169,8 +169,8 @@ fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result
     for (place, id) in request.groups.into_iter().enumerate() {
         let (described, access) = (Arc::clone(&described), access.clone());
         let may_know = access.group(Operation::Describe, &id);
-        broker.groups.run(&id.clone(), move |turn| {
-            let found = may_know.and(turn).map(|turn| turn.describe(&id));
+        broker.groups.run(&id.clone(), move |shard| {
+            let found = may_know.and(shard).map(|shard| shard.describe(&id));
             let mut group = described_in(version, id.clone(), found);
             // Versions in which a missing group is no error tell it for that one, too.
             if group.error_code == 0 {
@@ -212,8 +212,8 @@ fn list(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(),
     let access = request.access(broker);
     let request: ListGroupsRequest = request.read()?;
     let version = answer.version();
-    let listed = move |turn: Result<&mut crate::groups::Turn<'_>, Code>| {
-        let mut groups = turn?.list(&request);
+    let listed = move |shard: Result<&mut crate::groups::ShardContext<'_>, Code>| {
+        let mut groups = shard?.list(&request);
         for group in &mut groups {
             if version < 5 {
                 group.group_type = StrBytes::new();
@@ -251,23 +251,23 @@ fn delete(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(
         let deleted = Arc::clone(&deleted);
         let shares = Arc::clone(&broker.shares);
         let may_delete = access.group(Operation::Delete, &id);
-        broker.groups.run(&id.clone(), move |turn| {
+        broker.groups.run(&id.clone(), move |shard| {
             let own = id.clone();
             let done = move |result| {
                 let result = DeletableGroupResult::default().with_error_code(number(result));
                 deleted.set(place, result.with_group_id(own));
             };
-            match may_delete.and(turn) {
-                Ok(turn) => match turn.is_share_group(&id) {
-                    true => turn.delete_share(
-                        &Arc::clone(&shares.states),
+            match may_delete.and(shard) {
+                Ok(shard) => match shard.is_share_group(&id) {
+                    true => shard.delete_share(
+                        &Arc::clone(&shares.persister),
                         &id.clone(),
                         move |deleted| {
                             shares.forget(|group, _| deleted.is_ok() && *group == id.0);
                             done(deleted);
                         },
                     ),
-                    false => turn.delete(&id, done),
+                    false => shard.delete(&id, done),
                 },
                 Err(code) => done(Err(code)),
             }

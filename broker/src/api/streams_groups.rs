@@ -46,12 +46,12 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Resul
     }
     let client_id = request.client_id.unwrap_or_default();
     let (client, broker) = (request.client, Arc::clone(broker));
-    Arc::clone(&broker).groups.run(&body.group_id.clone(), move |turn| {
-        let turn = match turn {
-            Ok(turn) => turn,
+    Arc::clone(&broker).groups.run(&body.group_id.clone(), move |shard| {
+        let shard = match shard {
+            Ok(shard) => shard,
             Err(code) => return respond(answer, Err(code.into())),
         };
-        turn.streams_heartbeat(&body, &client_id, &Arc::clone(&client).host, move |beaten| {
+        shard.streams_heartbeat(&body, &client_id, &Arc::clone(&client).host, move |beaten| {
             match beaten {
                 Ok((response, missing)) if !missing.is_empty() => {
                     Arc::clone(&broker).admin.run(move || {
@@ -210,9 +210,9 @@ fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result
     let description = if request.include_topology_description { NOT_STORED } else { 0 };
     for (place, id) in request.group_ids.into_iter().enumerate() {
         let (described, access) = (Arc::clone(&described), access.clone());
-        broker.groups.run(&id.clone(), move |turn| {
+        broker.groups.run(&id.clone(), move |shard| {
             let may_know = is_on.and(access.group(Operation::Describe, &id));
-            let found = may_know.and(turn).map(|turn| turn.describe_application(&id));
+            let found = may_know.and(shard).map(|shard| shard.describe_streams(&id));
             let missing = DescribedGroup::default().with_group_id(id.clone());
             let refuse = |code: Code, message: Option<String>| {
                 let refused = missing.with_error_code(code.code());

@@ -16,25 +16,25 @@ pub(crate) type Change = (Bytes, Option<Bytes>);
 
 /// Why changes are not in the log of a coordinator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum NotStored {
+pub(crate) enum AppendError {
     /// Nothing was written. The same changes can be written when there is room again.
     DiskIsFull,
     Failed(Code),
 }
 
-impl NotStored {
-    pub(super) fn of(why: Uncommitted) -> NotStored {
+impl AppendError {
+    pub(super) fn of(why: Uncommitted) -> AppendError {
         match why {
-            Uncommitted::Log(loglane::Error::NoSpace { .. }) => NotStored::DiskIsFull,
-            why => NotStored::Failed(why.code()),
+            Uncommitted::Log(loglane::Error::NoSpace { .. }) => AppendError::DiskIsFull,
+            why => AppendError::Failed(why.code()),
         }
     }
 
     /// The code that clients of the coordinator get. After most of these codes they try again.
     pub(crate) fn code(self) -> Code {
         match self {
-            NotStored::DiskIsFull => Code::CoordinatorNotAvailable,
-            NotStored::Failed(code) => coordinator_code(code),
+            AppendError::DiskIsFull => Code::CoordinatorNotAvailable,
+            AppendError::Failed(code) => coordinator_code(code),
         }
     }
 }
@@ -59,7 +59,7 @@ pub(super) fn batches(
     now_ms: i64,
     changes: &[Change],
     may_split: bool,
-) -> Result<Bytes, NotStored> {
+) -> Result<Bytes, AppendError> {
     let config = log.config();
     let (batch_max, all_max) = (config.batch_bytes_max as usize, config.segment_bytes as usize);
     let mut all = Vec::new();
@@ -68,7 +68,7 @@ pub(super) fn batches(
         if batch.len() > batch_max || all.len() + batch.len() > all_max {
             let (partition, bytes) = (log.name(), all.len() + batch.len());
             tracing::warn!(%partition, bytes, "a request is refused, since its records are too large for max.message.bytes or segment.bytes");
-            return Err(NotStored::Failed(Code::MessageTooLarge));
+            return Err(AppendError::Failed(Code::MessageTooLarge));
         }
         all.extend_from_slice(&batch);
     }
@@ -94,7 +94,7 @@ pub(crate) fn write_in_transaction(
     (producer_id, producer_epoch): (i64, i16),
     now_ms: i64,
     changes: &[Change],
-    done: impl FnOnce(Result<Offset, NotStored>) + Send + 'static,
+    done: impl FnOnce(Result<Offset, AppendError>) + Send + 'static,
 ) {
     let mut batch = BatchBuilder::new(Codec::None);
     // The producer numbers only the batches that it sends to partitions itself, so this batch has no number.
@@ -102,16 +102,16 @@ pub(crate) fn write_in_transaction(
     match batch_of(batch, now_ms, changes) {
         Ok(batch) => leader.write(
             |log, options| log.start_append(batch, options),
-            |end| done(end.map_err(NotStored::of)),
+            |end| done(end.map_err(AppendError::of)),
         ),
         Err(why) => done(Err(why)),
     }
 }
 
-fn batch_of(batch: BatchBuilder, now_ms: i64, changes: &[Change]) -> Result<Vec<u8>, NotStored> {
+fn batch_of(batch: BatchBuilder, now_ms: i64, changes: &[Change]) -> Result<Vec<u8>, AppendError> {
     built(batch, now_ms, changes).map_err(|error| {
         tracing::error!(%error, "a coordinator's batch cannot be built");
-        NotStored::Failed(Code::UnknownServerError)
+        AppendError::Failed(Code::UnknownServerError)
     })
 }
 

@@ -3,13 +3,13 @@
 //! | file | what |
 //! |---|---|
 //! | `topic.rs` | the topic, and what the coordinator has for each of its partitions |
-//! | `part.rs` | one partition: it is loaded when somebody needs it, and tasks run in turn |
-//! | `turn.rs` | what a task has in its turn, and its alarm |
+//! | `partition.rs` | one partition: it is loaded when somebody needs it, and tasks run in turn |
+//! | `shard_context.rs` | what a task has in its turn, and its alarm |
 //! | `writes.rs` | changes on their way into the log: they are committed, undone or postponed |
 //! | `append.rs` | makes batches of changes, and reads them back |
 //! | `record.rs` | keys and values as Kafka writes them |
 //!
-//! In a cluster the leader of a partition is its coordinator. Each election makes a new `Part`, so that no late answer of the disk or of another
+//! In a cluster the leader of a partition is its coordinator. Each election makes a new `CoordinatorPartition`, so that no late answer of the disk or of another
 //! broker reaches the state of a later epoch.
 //!
 //! When the coordinator resigns, its part drops the state and the log. All requests that wait, and all later tasks, get NOT_COORDINATOR.
@@ -20,21 +20,21 @@
 #![forbid(unsafe_code)]
 
 mod append;
-mod part;
+mod partition;
 mod record;
+mod shard_context;
 #[cfg(test)]
 mod tests;
 mod topic;
-mod turn;
 mod writes;
 
 pub(crate) use append::{
-    Change, NotStored, built, coordinator_code, records, split, write_in_transaction,
+    AppendError, Change, built, coordinator_code, records, split, write_in_transaction,
 };
-pub(crate) use part::{Part, State};
+pub(crate) use partition::{CoordinatorPartition, CoordinatorShard};
 pub(crate) use record::{numbered, read_key, read_value, write_key, write_value};
+pub(crate) use shard_context::ShardContext;
 pub(crate) use topic::{
-    InternalTopic, complete_settings, coordinator_of, load_all, part_of, partition_of,
+    InternalTopic, complete_settings, coordinator_of, find_partition, load_all, partition_of,
 };
-pub(crate) use turn::Turn;
-pub(crate) use writes::Fate;
+pub(crate) use writes::WriteOutcome;

@@ -2,7 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Fate, NotStored, Part, State, Turn, records};
+use super::{
+    AppendError, CoordinatorPartition, CoordinatorShard, ShardContext, WriteOutcome, records,
+};
 use crate::context::Context;
 use crate::sync::Mutex;
 use crate::topics::Topic;
@@ -21,7 +23,7 @@ const BATCH_BYTES: usize = 1_000;
 
 struct Values(Vec<Bytes>);
 
-impl State for Values {
+impl CoordinatorShard for Values {
     /// It gets the values when the coordinator ends.
     type With = Sender<Vec<Bytes>>;
 
@@ -29,48 +31,48 @@ impl State for Values {
         Ok(Values(records(partition).map(|record| record.unwrap().value.unwrap()).collect()))
     }
 
-    fn begin(_: &mut Turn<'_, Values>) {}
+    fn on_loaded(_: &mut ShardContext<'_, Values>) {}
 
-    fn end(turn: &mut Turn<'_, Values>) {
-        turn.part.with.send(turn.state.0.clone()).unwrap();
+    fn on_unloaded(shard: &mut ShardContext<'_, Values>) {
+        shard.partition.with.send(shard.state.0.clone()).unwrap();
     }
 
-    fn alarm(_: &mut Turn<'_, Values>) {}
+    fn on_timer(_: &mut ShardContext<'_, Values>) {}
 }
 
 type Answer = Receiver<Result<(), Code>>;
 
 /// Adds values as one change. Its undo fails the test unless all later changes are undone before.
-fn add(turn: &mut Turn<'_, Values>, values: &[&str], may_postpone: bool) -> Answer {
+fn add(shard: &mut ShardContext<'_, Values>, values: &[&str], may_postpone: bool) -> Answer {
     let values: Vec<Bytes> = values.iter().map(|value| value.to_string().into()).collect();
     let changes: Vec<_> = values.iter().map(|value| (Bytes::new(), Some(value.clone()))).collect();
-    turn.state.0.extend(values.clone());
-    let settle = move |turn: &mut Turn<'_, Values>, fate| match fate {
-        Fate::Committed(offset) => {
-            assert_eq!(turn.state.0.get(usize::try_from(offset).unwrap()), values.last());
+    shard.state.0.extend(values.clone());
+    let settle = move |shard: &mut ShardContext<'_, Values>, outcome| match outcome {
+        WriteOutcome::Committed(offset) => {
+            assert_eq!(shard.state.0.get(usize::try_from(offset).unwrap()), values.last());
         }
-        Fate::Undone => {
-            let kept = turn.state.0.len() - values.len();
-            assert_eq!(turn.state.0.split_off(kept), values);
+        WriteOutcome::RolledBack => {
+            let kept = shard.state.0.len() - values.len();
+            assert_eq!(shard.state.0.split_off(kept), values);
         }
     };
     let (sender, answer) = channel();
-    let done = move |_: &mut Turn<'_, Values>, stored| sender.send(stored).unwrap();
+    let done = move |_: &mut ShardContext<'_, Values>, stored| sender.send(stored).unwrap();
     match may_postpone {
-        true => turn.store_or_postpone(&changes, settle, done),
-        false => turn.store(&changes, settle, done),
+        true => shard.store_or_postpone(&changes, settle, done),
+        false => shard.store(&changes, settle, done),
     }
     answer
 }
 
-fn after_all(turn: &mut Turn<'_, Values>) -> Answer {
+fn after_all(shard: &mut ShardContext<'_, Values>) -> Answer {
     let (sender, answer) = channel();
-    turn.after_all(move |_, stored| sender.send(stored).unwrap());
+    shard.after_all(move |_, stored| sender.send(stored).unwrap());
     answer
 }
 
 struct World {
-    part: Arc<Part<Values>>,
+    partition: Arc<CoordinatorPartition<Values>>,
     ended: Receiver<Vec<Bytes>>,
     topic: Arc<Topic>,
     server: Server,
@@ -86,27 +88,32 @@ impl World {
         let settings = SettingsChange::new().set("max.message.bytes", &BATCH_BYTES.to_string());
         let topic = server.broker().topics.create("t", 1, &settings.unwrap()).unwrap();
         let (sender, ended) = channel();
-        let part = Part::new(&topic, 0, &server.broker().context, sender);
-        World { part, ended, topic, server, _dir: dir }
+        let partition = CoordinatorPartition::new(&topic, 0, &server.broker().context, sender);
+        World { partition, ended, topic, server, _dir: dir }
     }
 
     /// Runs a task in one turn, and waits for the answers that it returns.
     fn answers(
         &self,
-        task: impl FnOnce(&mut Turn<'_, Values>) -> Vec<Answer> + Send + 'static,
+        task: impl FnOnce(&mut ShardContext<'_, Values>) -> Vec<Answer> + Send + 'static,
     ) -> Vec<Result<(), Code>> {
         let (sender, answers) = channel();
-        self.part.run(move |turn| sender.send(task(turn.unwrap())).unwrap());
+        self.partition.run(move |shard| sender.send(task(shard.unwrap())).unwrap());
         let answers = answers.recv_timeout(LONG).unwrap();
         answers.iter().map(|answer| answer.recv_timeout(LONG).unwrap()).collect()
     }
 
     /// The values in memory, and those that another coordinator reads from the log.
     fn values(&self) -> [Vec<Bytes>; 2] {
-        let other = Part::<Values>::new(&self.topic, 0, &self.server.broker().context, channel().0);
-        [&self.part, &other].map(|part| {
+        let other = CoordinatorPartition::<Values>::new(
+            &self.topic,
+            0,
+            &self.server.broker().context,
+            channel().0,
+        );
+        [&self.partition, &other].map(|partition| {
             let (sender, found) = channel();
-            part.run(move |turn| sender.send(turn.unwrap().state.0.clone()).unwrap());
+            partition.run(move |shard| sender.send(shard.unwrap().state.0.clone()).unwrap());
             found.recv_timeout(LONG).unwrap()
         })
     }
@@ -117,8 +124,8 @@ fn changes_reach_the_log_in_their_order_and_learn_their_offsets() {
     let world = World::new();
     let values: Vec<String> = (0..50).map(|number| number.to_string()).collect();
     let all = values.clone();
-    let answers = world.answers(move |turn| {
-        all.chunks(2).map(|two| add(turn, &[&two[0], &two[1]], false)).collect()
+    let answers = world.answers(move |shard| {
+        all.chunks(2).map(|two| add(shard, &[&two[0], &two[1]], false)).collect()
     });
     assert_eq!(answers, [Ok(()); 25]);
     assert_eq!(world.values(), [values.clone(), values]);
@@ -127,13 +134,13 @@ fn changes_reach_the_log_in_their_order_and_learn_their_offsets() {
 #[test]
 fn a_change_that_is_too_large_is_undone_alone() {
     let world = World::new();
-    let answers = world.answers(|turn| {
+    let answers = world.answers(|shard| {
         let (huge, half) = ("h".repeat(BATCH_BYTES), "h".repeat(BATCH_BYTES / 2));
         vec![
-            add(turn, &["a"], false),
-            add(turn, &["x", &huge], true),
-            add(turn, &[&half, &half], false),
-            add(turn, &["b"], false),
+            add(shard, &["a"], false),
+            add(shard, &["x", &huge], true),
+            add(shard, &[&half, &half], false),
+            add(shard, &["b"], false),
         ]
     });
     let refused = Err(Code::UnknownServerError);
@@ -144,32 +151,32 @@ fn a_change_that_is_too_large_is_undone_alone() {
 #[test]
 fn a_refused_append_undoes_the_changes_that_build_on_it() {
     let world = World::new();
-    let answers = world.answers(|turn| {
-        turn.refuse_appends(Some(NotStored::Failed(Code::NotEnoughReplicas)));
-        let first = add(turn, &["x"], true);
-        turn.refuse_appends(None);
-        vec![first, add(turn, &["y"], false), after_all(turn)]
+    let answers = world.answers(|shard| {
+        shard.refuse_appends(Some(AppendError::Failed(Code::NotEnoughReplicas)));
+        let first = add(shard, &["x"], true);
+        shard.refuse_appends(None);
+        vec![first, add(shard, &["y"], false), after_all(shard)]
     });
     assert_eq!(answers, [Err(Code::CoordinatorNotAvailable); 3]);
-    assert_eq!(world.answers(|turn| vec![add(turn, &["a"], false)]), [Ok(())]);
+    assert_eq!(world.answers(|shard| vec![add(shard, &["a"], false)]), [Ok(())]);
     assert_eq!(world.values(), [["a"], ["a"]]);
 }
 
 #[test]
 fn postponed_changes_are_written_when_the_disk_has_room_without_a_further_request() {
     let world = World::new();
-    let answers = world.answers(|turn| {
-        turn.refuse_appends(Some(NotStored::DiskIsFull));
+    let answers = world.answers(|shard| {
+        shard.refuse_appends(Some(AppendError::DiskIsFull));
         let half = "h".repeat(BATCH_BYTES / 2);
         vec![
-            add(turn, &["a"], true),
-            add(turn, &[half.as_str(); 9], true),
-            add(turn, &["x"], false),
+            add(shard, &["a"], true),
+            add(shard, &[half.as_str(); 9], true),
+            add(shard, &["x"], false),
         ]
     });
     assert_eq!(answers, [Ok(()), Ok(()), Err(Code::CoordinatorNotAvailable)]);
     assert_eq!(world.values().map(|values| values.len()), [10, 0]);
-    world.part.resume(|turn| turn.refuse_appends(None));
+    world.partition.resume(|shard| shard.refuse_appends(None));
     let began = std::time::Instant::now();
     while world.values()[1].len() < 10 {
         assert!(began.elapsed() < LONG, "the log does not get them");
@@ -182,11 +189,11 @@ fn postponed_changes_are_written_when_the_disk_has_room_without_a_further_reques
 #[test]
 fn postponed_changes_take_a_limited_memory() {
     let world = World::new();
-    let answers = world.answers(|turn| {
-        turn.refuse_appends(Some(NotStored::DiskIsFull));
+    let answers = world.answers(|shard| {
+        shard.refuse_appends(Some(AppendError::DiskIsFull));
         let half = "h".repeat(BATCH_BYTES / 2);
         let large = [half.as_str(); 20_000];
-        vec![add(turn, &large, true), add(turn, &large, true), add(turn, &["x"], true)]
+        vec![add(shard, &large, true), add(shard, &large, true), add(shard, &["x"], true)]
     });
     let refused = Err(Code::CoordinatorNotAvailable);
     assert_eq!(answers, [Ok(()), refused, refused]);
@@ -196,20 +203,20 @@ fn postponed_changes_take_a_limited_memory() {
 #[test]
 fn all_that_waits_or_comes_after_a_resignation_gets_not_coordinator() {
     let world = World::new();
-    let answers = world.answers(|turn| {
-        turn.part.resign();
-        vec![add(turn, &["a"], false), add(turn, &["b"], true), after_all(turn)]
+    let answers = world.answers(|shard| {
+        shard.partition.resign();
+        vec![add(shard, &["a"], false), add(shard, &["b"], true), after_all(shard)]
     });
     assert_eq!(answers, [Err(Code::NotCoordinator); 3]);
     let (sender, refused) = channel();
-    world.part.run(move |turn| sender.send(turn.err()).unwrap());
+    world.partition.run(move |shard| sender.send(shard.err()).unwrap());
     assert_eq!(refused.recv_timeout(LONG).unwrap(), Some(Code::NotCoordinator));
 }
 
 #[test]
 fn a_coordinator_that_resigns_while_it_loads_ends_when_that_is_done() {
     let world = World::new();
-    assert_eq!(world.answers(|turn| vec![add(turn, &["a"], false)]), [Ok(())]);
+    assert_eq!(world.answers(|shard| vec![add(shard, &["a"], false)]), [Ok(())]);
     let context = &world.server.broker().context;
     // All threads that read partitions have something to do.
     let (go_on, waits) = channel::<()>();
@@ -218,11 +225,12 @@ fn a_coordinator_that_resigns_while_it_loads_ends_when_that_is_done() {
         let waits = Arc::clone(&waits);
         context.disk.read(move || assert!(waits.lock().recv().is_err()));
     }
-    let part = Part::<Values>::new(&world.topic, 0, context, world.part.with.clone());
+    let partition =
+        CoordinatorPartition::<Values>::new(&world.topic, 0, context, world.partition.with.clone());
     let (sender, refused) = channel();
-    part.run(move |turn| sender.send(turn.err()).unwrap());
-    assert!(!part.is_loaded() && refused.try_recv().is_err());
-    part.resign();
+    partition.run(move |shard| sender.send(shard.err()).unwrap());
+    assert!(!partition.is_loaded() && refused.try_recv().is_err());
+    partition.resign();
     assert_eq!(refused.try_recv(), Ok(Some(Code::NotCoordinator)));
     drop(go_on);
     assert_eq!(world.ended.recv_timeout(LONG).unwrap(), ["a"]);

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::part::{Part, State};
+use super::partition::{CoordinatorPartition, CoordinatorShard};
 use crate::Options;
 use crate::cluster::Image;
 use crate::configs::held;
@@ -33,24 +33,24 @@ pub(crate) fn complete_settings(engine: &Engine, topics: &Topics) {
 }
 
 /// An internal topic, and what its coordinator has for each partition.
-pub(crate) struct InternalTopic<S: State> {
+pub(crate) struct InternalTopic<S: CoordinatorShard> {
     name: &'static str,
     /// Held while the topic is made.
     making: Mutex<()>,
-    parts: RwLock<Parts<S>>,
+    partitions: RwLock<Partitions<S>>,
 }
 
 /// What a coordinator has for the partitions of a topic. Another topic of the same name gets new ones.
-struct Parts<S: State> {
+struct Partitions<S: CoordinatorShard> {
     /// The [`Context::version`] for which this was last looked up.
     version: Option<u64>,
-    all: Arc<[Arc<Part<S>>]>,
+    all: Arc<[Arc<CoordinatorPartition<S>>]>,
 }
 
-impl<S: State> InternalTopic<S> {
+impl<S: CoordinatorShard> InternalTopic<S> {
     pub(crate) fn new(name: &'static str) -> InternalTopic<S> {
-        let parts = Parts { version: None, all: Arc::new([]) };
-        InternalTopic { name, making: Mutex::new(()), parts: RwLock::new(parts) }
+        let partitions = Partitions { version: None, all: Arc::new([]) };
+        InternalTopic { name, making: Mutex::new(()), partitions: RwLock::new(partitions) }
     }
 
     /// Returns the topic, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
@@ -75,32 +75,36 @@ impl<S: State> InternalTopic<S> {
 
     /// Returns what the coordinator has for each partition, in order. The list is empty if the topic does not exist. The parts of a deleted
     /// topic and of an earlier epoch resign, and new ones get `with`.
-    pub(crate) fn parts(&self, context: &Arc<Context>, with: &S::With) -> Arc<[Arc<Part<S>>]> {
+    pub(crate) fn partitions(
+        &self,
+        context: &Arc<Context>,
+        with: &S::With,
+    ) -> Arc<[Arc<CoordinatorPartition<S>>]> {
         // The version is read first. If a topic changes after this, the next call looks again.
         let version = Some(context.version());
-        let known = self.parts.read();
+        let known = self.partitions.read();
         if known.version == version {
             return Arc::clone(&known.all);
         }
         drop(known);
-        let mut known = self.parts.write();
+        let mut known = self.partitions.write();
         let before = Arc::clone(&known.all);
         let all = context.topics.by_name(self.name).map_or_else(Arc::default, |topic| {
             // On a single broker keys stay in their partitions if somebody gives the topic more of them.
             let same = before.first().filter(|first| first.topic_id() == topic.id);
-            let part = |(at, number): (usize, i32)| match before.get(at) {
-                Some(part) if part.holds_for(&topic, context) => Arc::clone(part),
-                _ => Part::new(&topic, number, context, with.clone()),
+            let partition = |(at, index): (usize, i32)| match before.get(at) {
+                Some(partition) if partition.is_valid_for(&topic, context) => Arc::clone(partition),
+                _ => CoordinatorPartition::new(&topic, index, context, with.clone()),
             };
             let kept =
                 same.filter(|_| context.member.is_none()).map_or(usize::MAX, |_| before.len());
-            (0..topic.count()).take(kept).enumerate().map(part).collect()
+            (0..topic.count()).take(kept).enumerate().map(partition).collect()
         });
-        *known = Parts { version, all: Arc::clone(&all) };
+        *known = Partitions { version, all: Arc::clone(&all) };
         drop(known);
-        for (at, part) in before.iter().enumerate() {
-            if all.get(at).is_none_or(|now| !Arc::ptr_eq(now, part)) {
-                part.resign();
+        for (at, partition) in before.iter().enumerate() {
+            if all.get(at).is_none_or(|now| !Arc::ptr_eq(now, partition)) {
+                partition.resign();
             }
         }
         all
@@ -109,25 +113,27 @@ impl<S: State> InternalTopic<S> {
 
 /// Loads the partitions that this broker coordinates one after the other, so that threads are free for partitions that requests wait for. If one
 /// cannot be loaded, the broker's log has the reason, and the next request tries again.
-pub(crate) fn load_all<S: State>(parts: Arc<[Arc<Part<S>>]>) {
-    load_from(parts, 0);
+pub(crate) fn load_all<S: CoordinatorShard>(partitions: Arc<[Arc<CoordinatorPartition<S>>]>) {
+    load_from(partitions, 0);
 }
 
-fn load_from<S: State>(parts: Arc<[Arc<Part<S>>]>, first: usize) {
-    let mut rest = parts.iter().enumerate().skip(first);
-    let Some((at, part)) = rest.find(|(_, part)| part.is_unloaded() && part.is_here()) else {
+fn load_from<S: CoordinatorShard>(partitions: Arc<[Arc<CoordinatorPartition<S>>]>, first: usize) {
+    let mut rest = partitions.iter().enumerate().skip(first);
+    let Some((at, partition)) =
+        rest.find(|(_, partition)| partition.is_unloaded() && partition.is_here())
+    else {
         return;
     };
-    Arc::clone(part).run(move |_| load_from(parts, at + 1));
+    Arc::clone(partition).run(move |_| load_from(partitions, at + 1));
 }
 
 /// The part that has a key. `None` if the topic does not exist.
-pub(crate) fn part_of<'p, S: State>(
-    parts: &'p [Arc<Part<S>>],
+pub(crate) fn find_partition<'p, S: CoordinatorShard>(
+    partitions: &'p [Arc<CoordinatorPartition<S>>],
     key: &str,
-) -> Option<&'p Arc<Part<S>>> {
-    let count = i32::try_from(parts.len()).unwrap_or(i32::MAX);
-    parts.get(usize::try_from(partition_of(key, count)).ok()?)
+) -> Option<&'p Arc<CoordinatorPartition<S>>> {
+    let count = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
+    partitions.get(usize::try_from(partition_of(key, count)).ok()?)
 }
 
 /// The broker of a cluster that leads the partition that has a key, if it is at work.

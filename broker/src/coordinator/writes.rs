@@ -15,9 +15,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::append::{Change, NotStored, batches, coordinator_code};
-use super::part::State;
-use super::turn::Turn;
+use super::append::{AppendError, Change, batches, coordinator_code};
+use super::partition::CoordinatorShard;
+use super::shard_context::ShardContext;
 use bytes::Bytes;
 use loglane::Offset;
 use loglane_protocol::ResponseError as Code;
@@ -30,21 +30,21 @@ const APPEND_BYTES: usize = 1 << 20;
 /// The postponed changes of a partition have this size at most. Further ones are undone.
 const POSTPONED_BYTES_MAX: usize = 16 << 20;
 /// Without further requests, postponed changes and late commits are looked at after this time.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// What has become of a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Fate {
+pub(crate) enum WriteOutcome {
     /// With the offset of its last record.
     Committed(i64),
     /// The log does not have it, and the state has to be as it was before. All later changes are undone already.
-    Undone,
+    RolledBack,
 }
 
-type Settle<S> = Box<dyn FnOnce(&mut Turn<'_, S>, Fate) + Send>;
-type Answer<S> = Box<dyn FnOnce(&mut Turn<'_, S>, Result<(), Code>) + Send>;
+type Settle<S> = Box<dyn FnOnce(&mut ShardContext<'_, S>, WriteOutcome) + Send>;
+type Answer<S> = Box<dyn FnOnce(&mut ShardContext<'_, S>, Result<(), Code>) + Send>;
 
-pub(super) struct Writes<S: State> {
+pub(super) struct Writes<S: CoordinatorShard> {
     /// The postponed changes come first.
     unwritten: VecDeque<Write<S>>,
     /// How many of them are postponed, and their size.
@@ -59,11 +59,11 @@ pub(super) struct Writes<S: State> {
     has_resigned: bool,
     /// A test has all appends fail with this.
     #[cfg(test)]
-    refusal: Option<NotStored>,
+    refusal: Option<AppendError>,
 }
 
 /// The records of one request.
-struct Write<S: State> {
+struct Write<S: CoordinatorShard> {
     batches: Bytes,
     count: usize,
     may_postpone: bool,
@@ -72,7 +72,7 @@ struct Write<S: State> {
     answer: Option<Answer<S>>,
 }
 
-impl<S: State> Writes<S> {
+impl<S: CoordinatorShard> Writes<S> {
     pub(super) fn new() -> Writes<S> {
         Writes {
             unwritten: VecDeque::new(),
@@ -89,7 +89,7 @@ impl<S: State> Writes<S> {
     }
 }
 
-impl<S: State> Turn<'_, S> {
+impl<S: CoordinatorShard> ShardContext<'_, S> {
     /// Appends the records of a change in one batch.
     ///
     /// `settle` runs when the fate of the change is known, however long that takes. It does not run after the coordinator has resigned, since
@@ -97,19 +97,19 @@ impl<S: State> Turn<'_, S> {
     pub(crate) fn store(
         &mut self,
         changes: &[Change],
-        settle: impl FnOnce(&mut Turn<'_, S>, Fate) + Send + 'static,
-        answer: impl FnOnce(&mut Turn<'_, S>, Result<(), Code>) + Send + 'static,
+        settle: impl FnOnce(&mut ShardContext<'_, S>, WriteOutcome) + Send + 'static,
+        answer: impl FnOnce(&mut ShardContext<'_, S>, Result<(), Code>) + Send + 'static,
     ) {
         self.add(changes, false, Box::new(settle), Box::new(answer));
     }
 
-    /// Does the same as [`Turn::store`], for a change that clients can recover from if a crash loses it or a part of it. It gets as many batches
+    /// Does the same as [`ShardContext::store`], for a change that clients can recover from if a crash loses it or a part of it. It gets as many batches
     /// as it needs. On a full disk it is answered as if it were committed, and is written when there is room.
     pub(crate) fn store_or_postpone(
         &mut self,
         changes: &[Change],
-        settle: impl FnOnce(&mut Turn<'_, S>, Fate) + Send + 'static,
-        answer: impl FnOnce(&mut Turn<'_, S>, Result<(), Code>) + Send + 'static,
+        settle: impl FnOnce(&mut ShardContext<'_, S>, WriteOutcome) + Send + 'static,
+        answer: impl FnOnce(&mut ShardContext<'_, S>, Result<(), Code>) + Send + 'static,
     ) {
         self.add(changes, true, Box::new(settle), Box::new(answer));
     }
@@ -117,15 +117,15 @@ impl<S: State> Turn<'_, S> {
     /// Runs `answer` when all changes so far are committed. It gets an error if one of them is not.
     pub(crate) fn after_all(
         &mut self,
-        answer: impl FnOnce(&mut Turn<'_, S>, Result<(), Code>) + Send + 'static,
+        answer: impl FnOnce(&mut ShardContext<'_, S>, Result<(), Code>) + Send + 'static,
     ) {
         self.store(&[], |_, _| {}, answer);
     }
 
-    /// Does the same as [`Turn::after_all`], but postponed changes count as committed.
+    /// Does the same as [`ShardContext::after_all`], but postponed changes count as committed.
     pub(crate) fn after_all_or_postponed(
         &mut self,
-        answer: impl FnOnce(&mut Turn<'_, S>, Result<(), Code>) + Send + 'static,
+        answer: impl FnOnce(&mut ShardContext<'_, S>, Result<(), Code>) + Send + 'static,
     ) {
         self.store_or_postpone(&[], |_, _| {}, answer);
     }
@@ -148,7 +148,7 @@ impl<S: State> Turn<'_, S> {
                 self.append();
             }
             Err(why) => {
-                settle(self, Fate::Undone);
+                settle(self, WriteOutcome::RolledBack);
                 answer(self, Err(why.code()));
             }
         }
@@ -177,24 +177,24 @@ impl<S: State> Turn<'_, S> {
             let end = writes.written.back().map_or(0, |(end, _)| *end);
             return self.was_written(end);
         }
-        let part = Arc::clone(self.part);
+        let partition = Arc::clone(self.partition);
         #[cfg(test)]
         if let Some(why) = writes.refusal {
-            return part.resume(move |turn| turn.was_refused(why));
+            return partition.resume(move |shard| shard.was_refused(why));
         }
-        let then = move |end: Result<Offset, _>| {
-            part.resume(move |turn| match end {
+        let callback = move |end: Result<Offset, _>| {
+            partition.resume(move |shard| match end {
                 Ok(Offset(end)) => {
-                    if std::mem::take(&mut turn.log.writes.is_disk_full) {
-                        let partition = turn.leader().log().name();
+                    if std::mem::take(&mut shard.log.writes.is_disk_full) {
+                        let partition = shard.leader().log().name();
                         tracing::info!(%partition, "the disk has room again for a coordinator");
                     }
-                    turn.was_written(end);
+                    shard.was_written(end);
                 }
-                Err(why) => turn.was_refused(NotStored::of(why)),
+                Err(why) => shard.was_refused(AppendError::of(why)),
             });
         };
-        self.leader().write(|log, options| log.start_append(bytes, options), then);
+        self.leader().write(|log, options| log.start_append(bytes, options), callback);
     }
 
     /// The log has the changes of the append, and ends behind them at `end`.
@@ -222,11 +222,11 @@ impl<S: State> Turn<'_, S> {
 
     /// Waits until the records below `end` are committed.
     fn commit_below(&self, end: i64) {
-        let part = Arc::clone(self.part);
+        let partition = Arc::clone(self.partition);
         self.leader().commit(Offset(end), move |committed| {
-            part.resume(move |turn| match committed {
-                Ok(()) => turn.was_committed(end),
-                Err(code) => turn.is_late(end, coordinator_code(code)),
+            partition.resume(move |shard| match committed {
+                Ok(()) => shard.was_committed(end),
+                Err(code) => shard.is_late(end, coordinator_code(code)),
             });
         });
     }
@@ -235,7 +235,7 @@ impl<S: State> Turn<'_, S> {
         while let Some((behind, write)) =
             self.log.writes.written.pop_front_if(|(behind, _)| *behind <= end)
         {
-            (write.settle)(self, Fate::Committed(behind - 1));
+            (write.settle)(self, WriteOutcome::Committed(behind - 1));
             if let Some(answer) = write.answer {
                 answer(self, Ok(()));
             }
@@ -249,14 +249,14 @@ impl<S: State> Turn<'_, S> {
         let answers: Vec<_> = late.filter_map(|(_, write)| write.answer.take()).collect();
         written.retain(|(_, write)| write.count > 0 || write.answer.is_some());
         answers.into_iter().for_each(|answer| answer(self, Err(code)));
-        self.look_later();
+        self.retry_later();
     }
 
     /// The log has nothing of the append. Each unwritten change is undone or postponed.
-    fn was_refused(&mut self, why: NotStored) {
+    fn was_refused(&mut self, why: AppendError) {
         let (writes, code) = (&mut self.log.writes, why.code());
         writes.appending = 0;
-        let mut may_postpone = why == NotStored::DiskIsFull;
+        let mut may_postpone = why == AppendError::DiskIsFull;
         if may_postpone && !std::mem::replace(&mut writes.is_disk_full, true) {
             let partition = self.log.leader.log().name();
             tracing::warn!(%partition, "the disk is full: a coordinator refuses commits, and keeps the members of groups in memory");
@@ -279,35 +279,35 @@ impl<S: State> Turn<'_, S> {
                 writes.unwritten.push_back(write);
             }
         }
-        undone.into_iter().rev().for_each(|settle| settle(self, Fate::Undone));
+        undone.into_iter().rev().for_each(|settle| settle(self, WriteOutcome::RolledBack));
         answers.into_iter().for_each(|(answer, result)| answer(self, result));
         if self.log.writes.postponed > 0 {
-            self.look_later();
+            self.retry_later();
         }
     }
 
     /// Goes on with postponed and late changes after a while.
-    fn look_later(&mut self) {
+    fn retry_later(&mut self) {
         if std::mem::replace(&mut self.log.writes.has_timer, true) {
             return;
         }
-        let part = Arc::clone(self.part);
-        self.context.timers.run_in(AGAIN, move || {
-            part.resume(|turn| {
-                let writes = &mut turn.log.writes;
+        let partition = Arc::clone(self.partition);
+        self.context.timers.run_in(RETRY_BACKOFF, move || {
+            partition.resume(|shard| {
+                let writes = &mut shard.log.writes;
                 writes.has_timer = false;
                 let late = writes.written.iter().rfind(|(_, write)| write.answer.is_none());
                 if let Some(end) = late.map(|(end, _)| *end) {
-                    turn.commit_below(end);
+                    shard.commit_below(end);
                 }
-                turn.append();
+                shard.append();
             });
         });
     }
 
     /// Has the log refuse all appends from now on, or take them again.
     #[cfg(test)]
-    pub(crate) fn refuse_appends(&mut self, why: Option<NotStored>) {
+    pub(crate) fn refuse_appends(&mut self, why: Option<AppendError>) {
         self.log.writes.refusal = why;
     }
 

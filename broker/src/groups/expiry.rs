@@ -6,10 +6,10 @@
 #![forbid(unsafe_code)]
 
 use super::Groups;
-use super::classic::State;
-use super::offsets::Placed;
+use super::classic::GroupState;
+use super::handlers::ShardContext;
+use super::offsets::StoredOffset;
 use super::table::{Group, Members};
-use super::turn::Turn;
 use crate::clock::Now;
 use loglane::io::DateWatch;
 use loglane_protocol::StrBytes;
@@ -20,25 +20,25 @@ pub(super) fn schedule(groups: &Arc<Groups>, watch: DateWatch) {
     let (next, context) = (Arc::downgrade(groups), &groups.context);
     context.timers.run_in(context.options.offsets_check_interval, move || {
         let Some(groups) = next.upgrade() else { return };
-        look(&groups, &watch);
+        expire_offsets(&groups, &watch);
         schedule(&groups, watch);
     });
 }
 
 /// Deletes what is too old.
-fn look(groups: &Groups, watch: &DateWatch) {
+fn expire_offsets(groups: &Groups, watch: &DateWatch) {
     if watch.was_set(&*groups.context.clock) {
         return tracing::info!("the clock was set: offsets of groups expire from the next look on");
     }
-    let expire = |turn: Result<&mut Turn<'_>, _>| {
-        if let Ok(turn) = turn {
-            turn.expire();
+    let expire = |shard: Result<&mut ShardContext<'_>, _>| {
+        if let Ok(shard) = shard {
+            shard.expire();
         }
     };
     groups.run_all(expire, drop);
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     fn expire(&mut self) {
         let now = self.now();
         let retention_ms = self.context.options.offsets_retention.as_millis();
@@ -47,8 +47,9 @@ impl Turn<'_> {
         // Share groups have their offsets elsewhere, and stay until somebody deletes them.
         let groups = self.state.table.groups.iter();
         for (id, group) in groups.filter(|(_, group)| !matches!(group.members, Members::Share(_))) {
-            let is_over = |topic: &_, placed: &_| is_over(group, topic, placed, now, retention_ms);
-            let offsets = group.offsets.expired(is_over);
+            let is_expired =
+                |topic: &_, stored: &_| is_expired(group, topic, stored, now, retention_ms);
+            let offsets = group.offsets.expired(is_expired);
             let is_unused = group.is_empty() && offsets.len() == group.offsets.partitions().len();
             if is_unused || !offsets.is_empty() {
                 expired.push((id.clone(), offsets, is_unused));
@@ -58,7 +59,7 @@ impl Turn<'_> {
             if !offsets.is_empty() {
                 tracing::info!(group = %id, offsets = offsets.len(), "offsets of a group have expired");
             }
-            self.bury(&id, offsets, is_unused, drop);
+            self.write_tombstones(&id, offsets, is_unused, drop);
         }
     }
 
@@ -69,16 +70,22 @@ impl Turn<'_> {
         let with_topic = with_topic.filter(|(_, offsets)| !offsets.is_empty());
         let with_topic: Vec<_> = with_topic.map(|(id, offsets)| (id.clone(), offsets)).collect();
         for (id, offsets) in with_topic {
-            self.bury(&id, offsets, false, drop);
+            self.write_tombstones(&id, offsets, false, drop);
         }
     }
 }
 
 /// Whether an offset is older than it may get.
-fn is_over(group: &Group, topic: &StrBytes, placed: &Placed, now: Now, retention_ms: i64) -> bool {
-    let age_ms = placed.committed.age_ms(now);
+fn is_expired(
+    group: &Group,
+    topic: &StrBytes,
+    stored: &StoredOffset,
+    now: Now,
+    retention_ms: i64,
+) -> bool {
+    let age_ms = stored.committed.age_ms(now);
     // An old client has said how long it is to be kept.
-    let own_ms = placed.offset.expires_ms.map(|at_ms| at_ms - placed.offset.committed_ms);
+    let own_ms = stored.offset.expires_ms.map(|at_ms| at_ms - stored.offset.committed_ms);
     let is_old = age_ms >= own_ms.unwrap_or(retention_ms);
     let Members::Classic(group) = &group.members else {
         return is_old && !group.is_subscribed_to(topic);
@@ -87,13 +94,13 @@ fn is_over(group: &Group, topic: &StrBytes, placed: &Placed, now: Now, retention
         // It only keeps offsets, for a client that shares out its work by itself.
         None => is_old,
         // Until it was empty, its members used them.
-        Some(_) if group.state() == State::Empty => {
+        Some(_) if group.state() == GroupState::Empty => {
             let is_long_empty = group.since().is_none_or(|since| since.age_ms(now) >= retention_ms);
             is_old && (own_ms.is_some() || is_long_empty)
         }
         // While there are members, only what they do not read grows old.
         Some(_) => {
-            let reads_others = group.state() == State::Stable
+            let reads_others = group.state() == GroupState::Stable
                 && group.is_of_consumers()
                 && group.knows_topics()
                 && !group.is_subscribed_to(topic);
@@ -104,7 +111,7 @@ fn is_over(group: &Group, topic: &StrBytes, placed: &Placed, now: Now, retention
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Committed, Found};
+    use super::super::{Committed, OffsetLookup};
     use super::*;
     use crate::clock::TestClock;
     use crate::{Options, Server};
@@ -139,12 +146,12 @@ mod tests {
         fn run<T: Send + 'static>(
             &self,
             group: &str,
-            task: impl FnOnce(&mut Turn<'_>, StrBytes) -> T + Send + 'static,
+            task: impl FnOnce(&mut ShardContext<'_>, StrBytes) -> T + Send + 'static,
         ) -> T {
             let (sender, done) = channel();
             let id = StrBytes::from_string(group.to_owned());
-            self.server.broker().groups.run(group, move |turn| {
-                sender.send(task(turn.unwrap(), id)).unwrap();
+            self.server.broker().groups.run(group, move |shard| {
+                sender.send(task(shard.unwrap(), id)).unwrap();
             });
             done.recv().unwrap()
         }
@@ -152,7 +159,7 @@ mod tests {
         fn commit(&self, group: &str, offset: i64) {
             let (sender, done) = channel();
             let committed_ms = self.server.broker().now_ms();
-            self.run(group, move |turn, id| {
+            self.run(group, move |shard, id| {
                 let (metadata, topic_id) = (StrBytes::new(), Uuid::nil());
                 let (leader_epoch, expires_ms) = (-1, None);
                 let offset = Committed {
@@ -163,7 +170,7 @@ mod tests {
                     expires_ms,
                     topic_id,
                 };
-                turn.commit(&id, vec![("t".into(), 0, offset)], move |stored| {
+                shard.commit(&id, vec![("t".into(), 0, offset)], move |stored| {
                     sender.send(stored).unwrap();
                 });
             });
@@ -172,14 +179,14 @@ mod tests {
 
         /// Looks for what has expired, as the timer does, and gives what the group has afterwards.
         fn after_a_look(&self, group: &str) -> Option<i64> {
-            look(&self.server.broker().groups, &self.watch);
+            expire_offsets(&self.server.broker().groups, &self.watch);
             // Tombstones take effect when they are on disk.
             let (sender, done) = channel();
-            self.run(group, move |turn, _| turn.after_all(move |_, _| sender.send(()).unwrap()));
+            self.run(group, move |shard, _| shard.after_all(move |_, _| sender.send(()).unwrap()));
             done.recv().unwrap();
-            self.run(group, |turn, id| match turn.offset(&id, &"t".into(), 0, false) {
-                Found::Offset(committed) => Some(committed.offset),
-                Found::Unstable | Found::Nothing => None,
+            self.run(group, |shard, id| match shard.offset(&id, &"t".into(), 0, false) {
+                OffsetLookup::Offset(committed) => Some(committed.offset),
+                OffsetLookup::Unstable | OffsetLookup::Nothing => None,
             })
         }
     }

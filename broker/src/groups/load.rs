@@ -75,7 +75,7 @@ pub(crate) fn replay(
 mod tests {
     use super::*;
     use crate::coordinator::{built, write_in_transaction};
-    use crate::groups::Found;
+    use crate::groups::OffsetLookup;
     use crate::groups::records::{Committed, offset_key};
     use crate::leader::Leader;
     use loglane::format::{BatchBuilder, Codec};
@@ -127,9 +127,9 @@ mod tests {
             let table = load(&self.0, Now::default()).unwrap();
             let offsets = &table.groups[&StrBytes::from("g")].offsets;
             let found = (0..6).map(|partition| match offsets.get(&"t".into(), partition, true) {
-                Found::Offset(offset) => Some(offset.offset),
-                Found::Unstable => None,
-                Found::Nothing => Some(-1),
+                OffsetLookup::Offset(offset) => Some(offset.offset),
+                OffsetLookup::Unstable => None,
+                OffsetLookup::Nothing => Some(-1),
             });
             found.collect()
         }

@@ -15,11 +15,12 @@
 
 #![forbid(unsafe_code)]
 
-mod answers;
 mod classic;
 mod consumer;
+mod responses;
 
 mod expiry;
+mod handlers;
 pub(crate) mod load;
 mod modern;
 mod offsets;
@@ -29,18 +30,21 @@ pub(crate) mod records;
 pub(crate) mod share;
 mod streams;
 pub(crate) mod table;
-mod turn;
 
-pub(crate) use answers::refuse_join;
 pub(crate) use classic::Committer;
 pub(crate) use consumer::{Matches, Refusal, matching};
-pub(crate) use offsets::Found;
-pub(crate) use progress::Progress;
+pub(crate) use handlers::{
+    GroupCoordinatorShard, NewOffset, Prepared, Sender, ShardContext, Stale,
+};
+pub(crate) use offsets::OffsetLookup;
+pub(crate) use progress::GroupOffset;
 pub(crate) use records::Committed;
-pub(crate) use turn::{NewOffset, Prepared, Sender, Shard, Stale, Turn};
+pub(crate) use responses::refuse_join;
 
 use crate::context::Context;
-use crate::coordinator::{InternalTopic, NotStored, Part, load_all, part_of};
+use crate::coordinator::{
+    AppendError, CoordinatorPartition, InternalTopic, find_partition, load_all,
+};
 use crate::gather::Gather;
 use crate::internal::OFFSETS;
 use crate::topics::Topic;
@@ -50,12 +54,12 @@ use loglane_protocol::StrBytes;
 use std::sync::Arc;
 
 /// One partition of `__consumer_offsets`, with its groups.
-type Coordinator = Part<Shard>;
+type Coordinator = CoordinatorPartition<GroupCoordinatorShard>;
 
 /// All groups of this broker.
 pub(crate) struct Groups {
     pub(crate) context: Arc<Context>,
-    topic: InternalTopic<Shard>,
+    topic: InternalTopic<GroupCoordinatorShard>,
 }
 
 impl Groups {
@@ -77,7 +81,7 @@ impl Groups {
     pub(crate) fn run(
         self: &Arc<Groups>,
         group: &str,
-        task: impl FnOnce(Result<&mut Turn<'_>, Code>) + Send + 'static,
+        task: impl FnOnce(Result<&mut ShardContext<'_>, Code>) + Send + 'static,
     ) {
         // A member of a cluster does not make the topic. This code has the client look for its coordinator, and the controllers make it then.
         if self.context.member.is_some() && self.coordinators().is_empty() {
@@ -86,7 +90,7 @@ impl Groups {
         let group = group.to_owned();
         self.make(move |coordinators| {
             let coordinator = coordinators
-                .and_then(|all| part_of(all, &group).ok_or(Code::CoordinatorNotAvailable));
+                .and_then(|all| find_partition(all, &group).ok_or(Code::CoordinatorNotAvailable));
             match coordinator {
                 Ok(coordinator) => coordinator.run(task),
                 Err(code) => task(Err(code)),
@@ -98,7 +102,7 @@ impl Groups {
     /// resigns meanwhile has no result.
     pub(crate) fn run_all<T: Send + 'static>(
         &self,
-        task: impl Fn(Result<&mut Turn<'_>, Code>) -> T + Clone + Send + 'static,
+        task: impl Fn(Result<&mut ShardContext<'_>, Code>) -> T + Clone + Send + 'static,
         done: impl FnOnce(Vec<T>) + Send + 'static,
     ) {
         let coordinators = self.coordinators();
@@ -108,7 +112,7 @@ impl Groups {
         });
         for (place, coordinator) in coordinators.iter().enumerate() {
             let (gather, task, this) = (Arc::clone(&gather), task.clone(), Arc::clone(coordinator));
-            coordinator.run(move |turn| gather.set(place, this.is_here().then(|| task(turn))));
+            coordinator.run(move |shard| gather.set(place, this.is_here().then(|| task(shard))));
         }
     }
 
@@ -138,20 +142,20 @@ impl Groups {
         producer_id: i64,
         is_committed: bool,
     ) {
-        let number = usize::try_from(partition_number).unwrap_or(usize::MAX);
-        if let Some(coordinator) = self.coordinators().get(number) {
+        let partition = usize::try_from(partition_number).unwrap_or(usize::MAX);
+        if let Some(coordinator) = self.coordinators().get(partition) {
             // If the partition could not be loaded, the next attempt finds the marker.
             coordinator
-                .resume(move |turn| turn.state.table.end_transaction(producer_id, is_committed));
+                .resume(move |shard| shard.state.table.end_transaction(producer_id, is_committed));
         }
     }
 
     /// Forgets the offsets that groups have committed for a deleted topic. If it is the topic of the groups themselves, all groups end.
     pub(crate) fn topic_deleted(&self, name: &StrBytes) {
         let name = name.clone();
-        let forget = move |turn: Result<&mut Turn<'_>, Code>| {
-            if let Ok(turn) = turn {
-                turn.forget_topic(&name);
+        let forget = move |shard: Result<&mut ShardContext<'_>, Code>| {
+            if let Ok(shard) = shard {
+                shard.forget_topic(&name);
             }
         };
         self.run_all(forget, drop);
@@ -159,23 +163,23 @@ impl Groups {
 
     /// The coordinators of the topic as it is now; none if it is not there.
     fn coordinators(&self) -> Arc<[Arc<Coordinator>]> {
-        self.topic.parts(&self.context, &())
+        self.topic.partitions(&self.context, &())
     }
 
     /// All coordinators, for which the topic is made if it is missing.
     fn make(
         self: &Arc<Groups>,
-        then: impl FnOnce(Result<&[Arc<Coordinator>], Code>) + Send + 'static,
+        callback: impl FnOnce(Result<&[Arc<Coordinator>], Code>) + Send + 'static,
     ) {
         let coordinators = self.coordinators();
         if !coordinators.is_empty() {
-            return then(Ok(&coordinators));
+            return callback(Ok(&coordinators));
         }
         let groups = Arc::clone(self);
         self.context.jobs.run(move || match groups.make_topic() {
-            Ok(_) => then(Ok(&groups.coordinators())),
+            Ok(_) => callback(Ok(&groups.coordinators())),
             // The log says why. Clients ask again.
-            Err(_) => then(Err(Code::CoordinatorNotAvailable)),
+            Err(_) => callback(Err(Code::CoordinatorNotAvailable)),
         });
     }
 }

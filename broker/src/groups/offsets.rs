@@ -15,37 +15,37 @@ pub(crate) struct Offsets {
 /// What is known of one partition. An entry without any of it is removed.
 #[derive(Default, Debug)]
 struct Entry {
-    committed: Option<Placed>,
+    committed: Option<StoredOffset>,
     /// Commits that are on their way to the disk.
     under_way: usize,
     /// Offsets of transactions that have not ended, by their producers.
-    pending: BTreeMap<i64, Placed>,
+    pending: BTreeMap<i64, StoredOffset>,
 }
 
 /// An offset, and where its record is in the log: the later one of two is valid.
 #[derive(Clone, Debug)]
-pub(super) struct Placed {
+pub(super) struct StoredOffset {
     position: i64,
     pub(super) offset: Committed,
     pub(super) committed: LastUse,
 }
 
-impl Placed {
+impl StoredOffset {
     /// One that was committed now.
-    pub(super) fn new(position: i64, offset: Committed, now: Now) -> Placed {
-        Placed { position, offset, committed: now.into() }
+    pub(super) fn new(position: i64, offset: Committed, now: Now) -> StoredOffset {
+        StoredOffset { position, offset, committed: now.into() }
     }
 
     /// One that an earlier start has stored.
-    pub(super) fn stored(position: i64, offset: Committed) -> Placed {
+    pub(super) fn stored(position: i64, offset: Committed) -> StoredOffset {
         let committed = LastUse::stored(offset.committed_ms);
-        Placed { position, offset, committed }
+        StoredOffset { position, offset, committed }
     }
 }
 
 /// What a group has for a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Found<'a> {
+pub(crate) enum OffsetLookup<'a> {
     Offset(&'a Committed),
     /// A transaction may still change it.
     Unstable,
@@ -58,9 +58,14 @@ impl Offsets {
     }
 
     /// Looks up an offset; `is_stable` asks for one that no open transaction may replace.
-    pub(super) fn get(&self, topic: &StrBytes, partition: i32, is_stable: bool) -> Found<'_> {
+    pub(super) fn get(
+        &self,
+        topic: &StrBytes,
+        partition: i32,
+        is_stable: bool,
+    ) -> OffsetLookup<'_> {
         let entry = self.topics.get(topic).and_then(|entries| entries.get(&partition));
-        entry.map_or(Found::Nothing, |entry| entry.found(is_stable))
+        entry.map_or(OffsetLookup::Nothing, |entry| entry.found(is_stable))
     }
 
     /// Whether a deletion needs a tombstone.
@@ -72,7 +77,7 @@ impl Offsets {
     pub(crate) fn all(
         &self,
         is_stable: bool,
-    ) -> impl Iterator<Item = (&StrBytes, Vec<(i32, Found<'_>)>)> {
+    ) -> impl Iterator<Item = (&StrBytes, Vec<(i32, OffsetLookup<'_>)>)> {
         self.topics.iter().map(move |(topic, entries)| {
             let committed = entries.iter().filter(|(_, entry)| entry.committed.is_some());
             let found = committed.map(|(partition, entry)| (*partition, entry.found(is_stable)));
@@ -97,13 +102,13 @@ impl Offsets {
         &mut self,
         topic: &StrBytes,
         partition: i32,
-        placed: Placed,
+        stored: StoredOffset,
         producer: Option<i64>,
     ) {
         let entry = self.entry(topic, partition);
         match producer {
-            Some(producer) => drop(entry.pending.insert(producer, placed)),
-            None => entry.commit(placed),
+            Some(producer) => drop(entry.pending.insert(producer, stored)),
+            None => entry.commit(stored),
         }
     }
 
@@ -117,8 +122,8 @@ impl Offsets {
     /// A producer's transaction has ended.
     pub(super) fn end_transaction(&mut self, producer: i64, is_committed: bool) {
         for entry in self.topics.values_mut().flat_map(BTreeMap::values_mut) {
-            if let Some(placed) = entry.pending.remove(&producer).filter(|_| is_committed) {
-                entry.commit(placed);
+            if let Some(stored) = entry.pending.remove(&producer).filter(|_| is_committed) {
+                entry.commit(stored);
             }
         }
         self.drop_empty();
@@ -140,14 +145,14 @@ impl Offsets {
     /// Partitions whose offset is older than it may be, unless somebody is about to commit another.
     pub(super) fn expired(
         &self,
-        is_over: impl Fn(&StrBytes, &Placed) -> bool,
+        is_expired: impl Fn(&StrBytes, &StoredOffset) -> bool,
     ) -> Vec<(StrBytes, i32)> {
         let mut expired = Vec::new();
         for (topic, entries) in &self.topics {
             for (partition, entry) in entries {
                 let is_quiet = entry.under_way == 0 && entry.pending.is_empty();
                 let committed = entry.committed.as_ref().filter(|_| is_quiet);
-                if committed.is_some_and(|placed| is_over(topic, placed)) {
+                if committed.is_some_and(|stored| is_expired(topic, stored)) {
                     expired.push((topic.clone(), *partition));
                 }
             }
@@ -181,9 +186,9 @@ impl Offsets {
 
 impl Entry {
     /// Makes an offset valid, unless the log has a later one.
-    fn commit(&mut self, placed: Placed) {
-        if self.committed.as_ref().is_none_or(|known| known.position <= placed.position) {
-            self.committed = Some(placed);
+    fn commit(&mut self, stored: StoredOffset) {
+        if self.committed.as_ref().is_none_or(|known| known.position <= stored.position) {
+            self.committed = Some(stored);
         }
     }
 
@@ -191,11 +196,11 @@ impl Entry {
         self.committed.is_none() && self.under_way == 0 && self.pending.is_empty()
     }
 
-    fn found(&self, is_stable: bool) -> Found<'_> {
+    fn found(&self, is_stable: bool) -> OffsetLookup<'_> {
         match &self.committed {
-            _ if is_stable && !self.pending.is_empty() => Found::Unstable,
-            Some(placed) => Found::Offset(&placed.offset),
-            None => Found::Nothing,
+            _ if is_stable && !self.pending.is_empty() => OffsetLookup::Unstable,
+            Some(stored) => OffsetLookup::Offset(&stored.offset),
+            None => OffsetLookup::Nothing,
         }
     }
 }
@@ -205,19 +210,19 @@ mod tests {
     use super::*;
     use loglane::Uuid;
 
-    fn at(position: i64, offset: i64) -> Placed {
+    fn at(position: i64, offset: i64) -> StoredOffset {
         let (metadata, topic_id) = (StrBytes::new(), Uuid::nil());
         let (leader_epoch, committed_ms, expires_ms) = (-1, 0, None);
         let offset =
             Committed { offset, leader_epoch, metadata, committed_ms, expires_ms, topic_id };
-        Placed::stored(position, offset)
+        StoredOffset::stored(position, offset)
     }
 
     fn found(offsets: &Offsets, is_stable: bool) -> Option<i64> {
         match offsets.get(&"t".into(), 0, is_stable) {
-            Found::Offset(offset) => Some(offset.offset),
-            Found::Unstable => None,
-            Found::Nothing => Some(-1),
+            OffsetLookup::Offset(offset) => Some(offset.offset),
+            OffsetLookup::Unstable => None,
+            OffsetLookup::Nothing => Some(-1),
         }
     }
 

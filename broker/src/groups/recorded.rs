@@ -5,36 +5,36 @@
 #![forbid(unsafe_code)]
 
 use super::Code;
+use super::handlers::ShardContext;
 use super::records::group_key;
 use super::table::{Members, Records, Table};
-use super::turn::Turn;
-use crate::coordinator::{Change, Fate, read_key, write_key, write_value};
+use crate::coordinator::{Change, WriteOutcome, read_key, write_key, write_value};
 use bytes::Bytes;
 use loglane_protocol::messages::{ConsumerGroupMemberMetadataKey, GroupMetadataKey};
 use loglane_protocol::{Message, StrBytes};
 
 /// What a record of a group is about.
-pub(crate) trait Subject: Clone + Ord + Send + 'static {
-    /// The subject of a record of this kind; `part` is what its key has behind the group. `None` if the key lacks it.
-    fn new(kind: i16, part: Option<StrBytes>) -> Option<Self>;
+pub(crate) trait GroupRecordKey: Clone + Ord + Send + 'static {
+    /// The subject of a record of this kind; `suffix` is what its key has behind the group. `None` if the key lacks it.
+    fn new(kind: i16, suffix: Option<StrBytes>) -> Option<Self>;
 
     /// The kind of the record, and what its key has behind the group.
-    fn parts(&self) -> (i16, Option<&StrBytes>);
+    fn fields(&self) -> (i16, Option<&StrBytes>);
 
     /// Reads the fields of a key: the group, and what the record is about. `None` if they are damaged.
     fn read(kind: i16, fields: Bytes) -> Option<(StrBytes, Self)> {
-        let part = read_key::<ConsumerGroupMemberMetadataKey>(fields.clone());
-        let about = Self::new(kind, part.map(|key| key.member_id))?;
-        Some((read_key::<GroupMetadataKey>(fields)?.group, about))
+        let suffix = read_key::<ConsumerGroupMemberMetadataKey>(fields.clone());
+        let record = Self::new(kind, suffix.map(|key| key.member_id))?;
+        Some((read_key::<GroupMetadataKey>(fields)?.group, record))
     }
 
     /// The key of the record. The keys of all kinds have the fields of one of these two messages.
     fn key(&self, group: impl Into<StrBytes>) -> Bytes {
         let group = group.into();
-        match self.parts() {
+        match self.fields() {
             (kind, None) => write_key(kind, &GroupMetadataKey { group }),
-            (kind, Some(part)) => {
-                let member_id = part.clone();
+            (kind, Some(suffix)) => {
+                let member_id = suffix.clone();
                 write_key(kind, &ConsumerGroupMemberMetadataKey { group_id: group, member_id })
             }
         }
@@ -50,19 +50,19 @@ pub(super) fn write(value: &impl Message) -> Bytes {
 pub(crate) type Changes<S> = Vec<(S, Option<Bytes>)>;
 
 /// Changes as the log has them.
-pub(crate) fn to_log<S: Subject>(id: &StrBytes, changes: &Changes<S>) -> Vec<Change> {
-    changes.iter().map(|(about, value)| (about.key(id.clone()), value.clone())).collect()
+pub(crate) fn to_log<S: GroupRecordKey>(id: &StrBytes, changes: &Changes<S>) -> Vec<Change> {
+    changes.iter().map(|(record, value)| (record.key(id.clone()), value.clone())).collect()
 }
 
 /// A group that is what its records say.
 pub(super) trait Recorded: Sized {
-    type About: Subject;
+    type RecordKey: GroupRecordKey;
 
     /// Records that say all of it.
-    fn all(&self) -> Changes<Self::About>;
+    fn all(&self) -> Changes<Self::RecordKey>;
 
     /// Takes over what no record says, such as when sessions end, from the group as it was before an undo.
-    fn go_on_from(&mut self, before: Self);
+    fn keep_transient_state(&mut self, before: Self);
 }
 
 /// A group has changed its protocol.
@@ -75,8 +75,8 @@ pub(super) struct Conversion {
     was_stored: bool,
 }
 
-impl Turn<'_> {
-    /// Gives a group another protocol. The result has the tombstones for the earlier one, and goes to [`Turn::store_conversion`].
+impl ShardContext<'_> {
+    /// Gives a group another protocol. The result has the tombstones for the earlier one, and goes to [`ShardContext::store_conversion`].
     pub(super) fn convert(&mut self, id: &StrBytes, to: Members) -> Conversion {
         let group = self.state.table.groups.entry(id.clone()).or_default();
         let has_records = group.is_stored || !group.is_classic();
@@ -90,7 +90,7 @@ impl Turn<'_> {
 
     /// Stores what has changed in a group. `done` runs when this and all earlier changes of the group are committed, since an answer may tell of
     /// them.
-    pub(super) fn store_changes<S: Subject>(
+    pub(super) fn store_changes<S: GroupRecordKey>(
         &mut self,
         id: &StrBytes,
         changes: Changes<S>,
@@ -99,7 +99,7 @@ impl Turn<'_> {
         self.store_conversion(id, None, to_log(id, &changes), done);
     }
 
-    /// Does the same as [`Turn::store_changes`], for a request that may have changed the protocol of the group first.
+    /// Does the same as [`ShardContext::store_changes`], for a request that may have changed the protocol of the group first.
     pub(super) fn store_conversion(
         &mut self,
         id: &StrBytes,
@@ -122,18 +122,18 @@ impl Turn<'_> {
         let before = self.group(id).map(|group| group.note(recorded)).unwrap_or_default();
         let id = super::own(id);
         *self.state.unsettled.entry(id.clone()).or_default() += 1;
-        let settle = move |turn: &mut Turn<'_>, fate| {
-            match turn.state.unsettled.get_mut(&id) {
+        let settle = move |shard: &mut ShardContext<'_>, outcome| {
+            match shard.state.unsettled.get_mut(&id) {
                 Some(count) if *count > 1 => *count -= 1,
-                _ => drop(turn.state.unsettled.remove(&id)),
+                _ => drop(shard.state.unsettled.remove(&id)),
             }
-            if fate == Fate::Undone {
+            if outcome == WriteOutcome::RolledBack {
                 match conversion {
-                    Some(conversion) => turn.convert_back(&id, conversion),
-                    None => turn.undo(&id, before),
+                    Some(conversion) => shard.convert_back(&id, conversion),
+                    None => shard.undo(&id, before),
                 }
-                turn.state.table.drop_unused(&id);
-                turn.watch(&id);
+                shard.state.table.drop_unused(&id);
+                shard.watch(&id);
             }
         };
         self.store_or_postpone(&changes, settle, |_, stored| done(stored));
@@ -160,10 +160,14 @@ impl Turn<'_> {
         self.expect_members(id);
         match (self.group(id).map(|group| &mut group.members), undone) {
             (Some(Members::Consumer(group)), Members::Consumer(undone)) => {
-                group.go_on_from(*undone)
+                group.keep_transient_state(*undone)
             }
-            (Some(Members::Streams(group)), Members::Streams(undone)) => group.go_on_from(*undone),
-            (Some(Members::Share(group)), Members::Share(undone)) => group.go_on_from(*undone),
+            (Some(Members::Streams(group)), Members::Streams(undone)) => {
+                group.keep_transient_state(*undone)
+            }
+            (Some(Members::Share(group)), Members::Share(undone)) => {
+                group.keep_transient_state(*undone)
+            }
             _ => {}
         }
     }

@@ -12,8 +12,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::consumer::About;
-use super::recorded::Subject;
+use super::consumer::RecordKey;
+use super::recorded::GroupRecordKey;
 use super::share;
 use super::{own, streams};
 use crate::coordinator::{numbered, read_key, read_value, write_key, write_value};
@@ -45,17 +45,17 @@ pub(super) enum Key {
     /// Of a group of the consumer protocol.
     Consumer {
         group: StrBytes,
-        about: About,
+        record: RecordKey,
     },
     /// Of a group of Kafka Streams.
     Streams {
         group: StrBytes,
-        about: streams::About,
+        record: streams::RecordKey,
     },
     /// Of a share group.
     Share {
         group: StrBytes,
-        about: share::About,
+        record: share::RecordKey,
     },
     /// Of a kind that this broker does not know.
     Other,
@@ -110,16 +110,16 @@ impl Key {
             }
             GROUP => Key::Group { group: read_key::<GroupMetadataKey>(fields)?.group },
             3..=8 | 16 => {
-                let (group, about) = About::read(kind, fields)?;
-                Key::Consumer { group, about }
+                let (group, record) = RecordKey::read(kind, fields)?;
+                Key::Consumer { group, record }
             }
             10..=15 => {
-                let (group, about) = share::About::read(kind, fields)?;
-                Key::Share { group, about }
+                let (group, record) = share::RecordKey::read(kind, fields)?;
+                Key::Share { group, record }
             }
             17 | 19..=23 => {
-                let (group, about) = streams::About::read(kind, fields)?;
-                Key::Streams { group, about }
+                let (group, record) = streams::RecordKey::read(kind, fields)?;
+                Key::Streams { group, record }
             }
             _ => Key::Other,
         })

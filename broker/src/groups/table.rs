@@ -2,9 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::classic::{Classic, State};
+use super::classic::{ClassicGroup, GroupState};
 use super::consumer::{self, ConsumerGroup};
-use super::offsets::{Offsets, Placed};
+use super::offsets::{Offsets, StoredOffset};
 use super::recorded::to_log;
 use super::records::{Committed, Key, StoredGroup, group_key};
 use super::share::{self, ShareGroup};
@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "most groups speak the classic protocol")]
 pub(crate) enum Members {
-    Classic(Classic),
+    Classic(ClassicGroup),
     Consumer(Box<ConsumerGroup>),
     /// Threads of an application of Kafka Streams.
     Streams(Box<StreamsGroup>),
@@ -30,7 +30,7 @@ pub(crate) enum Members {
 
 impl Default for Members {
     fn default() -> Members {
-        Members::Classic(Classic::default())
+        Members::Classic(ClassicGroup::default())
     }
 }
 
@@ -63,7 +63,7 @@ impl Group {
     }
 
     /// The group, if it speaks the classic protocol.
-    pub(super) fn classic(&mut self) -> Option<&mut Classic> {
+    pub(super) fn classic(&mut self) -> Option<&mut ClassicGroup> {
         match &mut self.members {
             Members::Classic(group) => Some(group),
             _ => None,
@@ -97,7 +97,7 @@ impl Group {
     /// Whether nobody is in it.
     pub(super) fn is_empty(&self) -> bool {
         match &self.members {
-            Members::Classic(group) => group.state() == State::Empty,
+            Members::Classic(group) => group.state() == GroupState::Empty,
             Members::Consumer(group) => group.is_empty(),
             Members::Streams(group) => group.is_empty(),
             Members::Share(group) => group.is_empty(),
@@ -231,8 +231,8 @@ impl Table {
         match (key, value) {
             (Some(Key::Offset { group, topic, partition }), Some(value)) => Committed::read(value)
                 .map(|offset| {
-                    let placed = Placed::stored(position, offset);
-                    self.put(&group, &topic, partition, placed, producer);
+                    let stored = StoredOffset::stored(position, offset);
+                    self.put(&group, &topic, partition, stored, producer);
                 }),
             (Some(Key::Offset { group, topic, partition }), None) => {
                 self.remove(&group, &topic, partition);
@@ -241,7 +241,7 @@ impl Table {
             (Some(Key::Group { group }), Some(value)) => StoredGroup::read(value).map(|stored| {
                 let known = self.groups.entry(group).or_default();
                 // The later record says which protocol it speaks.
-                known.begin_anew(Members::Classic(Classic::load(stored, now)));
+                known.begin_anew(Members::Classic(ClassicGroup::load(stored, now)));
                 known.is_stored = true;
             }),
             (Some(Key::Group { group }), None) => {
@@ -250,40 +250,40 @@ impl Table {
             }
             (
                 Some(
-                    Key::Consumer { group, about: consumer::About::Group }
-                    | Key::Streams { group, about: streams::About::Group }
-                    | Key::Share { group, about: share::About::Group },
+                    Key::Consumer { group, record: consumer::RecordKey::Group }
+                    | Key::Streams { group, record: streams::RecordKey::Group }
+                    | Key::Share { group, record: share::RecordKey::Group },
                 ),
                 None,
             ) => {
                 self.forget(&group);
                 Some(())
             }
-            (Some(Key::Consumer { group, about }), Some(value)) => {
+            (Some(Key::Consumer { group, record }), Some(value)) => {
                 let known = self.groups.entry(group).or_default();
                 known.is_stored = false;
                 if known.consumer().is_none() {
                     known.begin_anew(Members::Consumer(Box::default()));
                 }
-                known.consumer().and_then(|group| group.replay(about, Some(value)))
+                known.consumer().and_then(|group| group.replay(record, Some(value)))
             }
-            (Some(Key::Consumer { group, about }), None) => {
+            (Some(Key::Consumer { group, record }), None) => {
                 let known = self.groups.get_mut(&group).and_then(Group::consumer);
-                known.map_or(Some(()), |group| group.replay(about, None))
+                known.map_or(Some(()), |group| group.replay(record, None))
             }
-            (Some(Key::Streams { group, about }), Some(value)) => {
+            (Some(Key::Streams { group, record }), Some(value)) => {
                 let known = self.groups.entry(group).or_default();
                 known.is_stored = false;
                 if known.streams().is_none() {
                     known.begin_anew(Members::Streams(Box::default()));
                 }
-                known.streams().and_then(|group| group.replay(about, Some(value)))
+                known.streams().and_then(|group| group.replay(record, Some(value)))
             }
-            (Some(Key::Streams { group, about }), None) => {
+            (Some(Key::Streams { group, record }), None) => {
                 let known = self.groups.get_mut(&group).and_then(Group::streams);
-                known.map_or(Some(()), |group| group.replay(about, None))
+                known.map_or(Some(()), |group| group.replay(record, None))
             }
-            (Some(Key::Share { group, about }), value) => {
+            (Some(Key::Share { group, record }), value) => {
                 if value.is_some() && self.groups.get_mut(&group).and_then(Group::share).is_none() {
                     self.groups
                         .entry(group.clone())
@@ -291,7 +291,7 @@ impl Table {
                         .begin_anew(Members::Share(Box::default()));
                 }
                 let known = self.groups.get_mut(&group).and_then(Group::share);
-                known.map_or(Some(()), |group| group.replay(about, value))
+                known.map_or(Some(()), |group| group.replay(record, value))
             }
             (Some(Key::Other), _) => Some(()),
             (None, _) => None,
@@ -304,14 +304,14 @@ impl Table {
         group: &StrBytes,
         topic: &StrBytes,
         partition: i32,
-        placed: Placed,
+        stored: StoredOffset,
         producer: Option<i64>,
     ) {
         if let Some(producer) = producer {
             self.pending.entry(producer).or_default().insert(group.clone());
         }
         let group = self.groups.entry(group.clone()).or_default();
-        group.offsets.put(topic, partition, placed, producer);
+        group.offsets.put(topic, partition, stored, producer);
     }
 
     /// A tombstone for an offset is on disk. A group that has lost its last one is there until it expires or is

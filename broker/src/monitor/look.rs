@@ -5,7 +5,7 @@
 use crate::api::size_of_unused;
 use crate::broker::Broker;
 use crate::collections::HashMap;
-use crate::groups::Progress;
+use crate::groups::GroupOffset;
 use crate::net::{Loops, Totals};
 use crate::sync::Mutex;
 use crate::topics::Topic;
@@ -189,7 +189,7 @@ impl Watch {
         lags
     }
 
-    fn lag(&self, progress: &Progress) -> Option<u64> {
+    fn lag(&self, progress: &GroupOffset) -> Option<u64> {
         let topics = &self.broker.topics;
         let partition = topics.partition(&*topics.by_name(&progress.topic)?, progress.partition);
         let partition = partition.ok()?;

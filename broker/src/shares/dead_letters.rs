@@ -6,8 +6,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::letters::Letters;
-use super::{Key, Shares};
+use super::letters::DeadLetters;
+use super::{SharePartitionKey, Shares};
 use crate::collections::{HashMap, HashSet};
 use crate::configs::held;
 use crate::context::Context;
@@ -23,11 +23,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A topic takes dead letters only with this setting. Otherwise the right to configure a group would be the right to write to any topic.
-const TAKES_THEM: &str = "errors.deadletterqueue.group.enable";
+const ENABLE_SETTING: &str = "errors.deadletterqueue.group.enable";
 /// Letters that were not stored are tried again after this time.
-const AGAIN: Duration = Duration::from_secs(2);
+const RETRY_BACKOFF: Duration = Duration::from_secs(2);
 /// The log says this often why the letters of a group wait.
-const TELL_EVERY_MS: i64 = 60_000;
+const LOG_INTERVAL_MS: i64 = 60_000;
 /// A request has at most this many bytes beside its batch.
 const REQUEST_HEAD_BYTES: usize = 1 << 10;
 
@@ -35,9 +35,9 @@ const REQUEST_HEAD_BYTES: usize = 1 << 10;
 #[derive(Default)]
 pub(super) struct Retries {
     /// The share partitions for which a timer is set.
-    due: Mutex<HashSet<Key>>,
+    due: Mutex<HashSet<SharePartitionKey>>,
     /// When the log has last named each group, on the steady clock.
-    told_ms: Mutex<HashMap<StrBytes, i64>>,
+    logged_ms: Mutex<HashMap<StrBytes, i64>>,
 }
 
 /// Where the letters of a group go.
@@ -53,51 +53,51 @@ impl Shares {
     /// to try again. This waits for the disk.
     pub(super) fn send_letters(
         self: &Arc<Shares>,
-        key: Key,
-        mut letters: Letters,
+        key: SharePartitionKey,
+        mut letters: DeadLetters,
         done: impl FnOnce(i64) + Send + 'static,
     ) {
-        let (context, first) = (&self.states.context, letters.offsets.start);
+        let (context, first) = (&self.persister.context, letters.offsets.start);
         let topic = match target_of(context, &key.group) {
             Ok(Target::Topic(topic)) => topic,
             Ok(Target::Nowhere) => return done(letters.offsets.end),
             Ok(Target::BeingMade) => return done(first),
             Err(why) => {
-                self.tell_why(&key.group, why);
+                self.log_failure(&key.group, why);
                 return done(first);
             }
         };
         let (batch, size) = match letters.batch(context.now_ms()) {
             Ok(built) => built,
             Err(error) => {
-                self.tell_why(&key.group, &format!("their records cannot be read: {error}"));
+                self.log_failure(&key.group, &format!("their records cannot be read: {error}"));
                 return done(first);
             }
         };
         let this = Arc::clone(self);
-        append(context, &topic, key.number % topic.count().max(1), batch, move |stored| {
+        append(context, &topic, key.partition % topic.count().max(1), batch, move |stored| {
             match stored {
                 Ok(()) => letters.stored(size),
                 Err(code) if letters.refused(size, code) => {}
                 Err(code) => {
-                    this.tell_why(&key.group, &format!("the topic answers {code:?}"));
+                    this.log_failure(&key.group, &format!("the topic answers {code:?}"));
                     return done(first);
                 }
             }
             match letters.offsets.is_empty() {
                 true => done(letters.offsets.end),
-                false => Arc::clone(&this.states.context.disk)
+                false => Arc::clone(&this.persister.context.disk)
                     .run(move || this.send_letters(key, letters, done)),
             }
         });
     }
 
-    fn tell_why(&self, group: &StrBytes, why: &str) {
-        let context = &self.states.context;
-        let (now_ms, mut told_ms) = (context.now().steady_ms, self.retries.told_ms.lock());
-        told_ms.retain(|_, told_ms| now_ms < *told_ms + TELL_EVERY_MS);
-        if !told_ms.contains_key(group) {
-            told_ms.insert(group.clone(), now_ms);
+    fn log_failure(&self, group: &StrBytes, why: &str) {
+        let context = &self.persister.context;
+        let (now_ms, mut logged_ms) = (context.now().steady_ms, self.retries.logged_ms.lock());
+        logged_ms.retain(|_, logged_ms| now_ms < *logged_ms + LOG_INTERVAL_MS);
+        if !logged_ms.contains_key(group) {
+            logged_ms.insert(group.clone(), now_ms);
             let topic = context.group_settings.queue(&context.options, group).dead_letters;
             tracing::error!(
                 %group, topic, why,
@@ -107,31 +107,31 @@ impl Shares {
     }
 
     /// Has a share partition try its letters again after a while. The timer does not keep the queue, so that a reset of the offsets holds.
-    pub(super) fn retry_letters(self: &Arc<Shares>, key: Key) {
+    pub(super) fn retry_letters(self: &Arc<Shares>, key: SharePartitionKey) {
         if !self.retries.due.lock().insert(key.clone()) {
             return;
         }
         let this = Arc::clone(self);
-        self.states.context.timers.run_in(AGAIN, move || {
+        self.persister.context.timers.run_in(RETRY_BACKOFF, move || {
             this.retries.due.lock().remove(&key);
-            Arc::clone(&this.states.context.disk).run(move || this.resume_letters(key));
+            Arc::clone(&this.persister.context.disk).run(move || this.resume_letters(key));
         });
     }
 
-    fn resume_letters(self: Arc<Shares>, key: Key) {
-        let context = Arc::clone(&self.states.context);
+    fn resume_letters(self: Arc<Shares>, key: SharePartitionKey) {
+        let context = Arc::clone(&self.persister.context);
         let Some(topic) = context.topics.by_id(&key.topic) else { return };
-        if context.elected(&topic, key.number).is_some_and(|elected| elected.is_err()) {
+        if context.elected(&topic, key.partition).is_some_and(|elected| elected.is_err()) {
             return;
         }
         // Loading a queue costs a record of the coordinator, so it waits until the letters have a place.
         if let Err(why) = target_of(&context, &key.group) {
-            self.tell_why(&key.group, why);
+            self.log_failure(&key.group, why);
             return self.retry_letters(key);
         }
-        let queue = self.queue(key.clone(), &topic);
-        queue.resume_letters();
-        queue.when_open(Box::new(move |opened| {
+        let share_partition = self.share_partition(key.clone(), &topic);
+        share_partition.resume_letters();
+        share_partition.when_open(Box::new(move |opened| {
             // The other code means that the group has no offsets here any more.
             if opened == Err(Code::NotLeaderOrFollower) {
                 self.retry_letters(key);
@@ -165,8 +165,8 @@ fn target_of(context: &Context, group: &str) -> Result<Target, &'static str> {
     }
     let Some(topic) = context.topics.by_name(&name) else { return make_topic(context, &name) };
     let setting = match image {
-        Some(image) => image.policies.of_topic(&name).get(TAKES_THEM).cloned(),
-        None => held(&context.engine, &name).ok().and_then(|mut all| all.remove(TAKES_THEM)),
+        Some(image) => image.policies.of_topic(&name).get(ENABLE_SETTING).cloned(),
+        None => held(&context.engine, &name).ok().and_then(|mut all| all.remove(ENABLE_SETTING)),
     };
     match setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
         true => Ok(Target::Topic(topic)),
@@ -179,11 +179,11 @@ fn make_topic(context: &Context, name: &str) -> Result<Target, &'static str> {
         return Err("there is no such topic");
     }
     if let Some(member) = &context.member {
-        member.create(name, (-1, -1), [(TAKES_THEM, "true".to_owned())]);
+        member.create(name, (-1, -1), [(ENABLE_SETTING, "true".to_owned())]);
         return Ok(Target::BeingMade);
     }
     let made = SettingsChange::new()
-        .set(TAKES_THEM, "true")
+        .set(ENABLE_SETTING, "true")
         .and_then(|settings| context.topics.create(name, context.options.partitions, &settings));
     match made.map_err(|error| code_of(&error)) {
         Ok(topic) => Ok(Target::Topic(topic)),
@@ -195,12 +195,12 @@ fn make_topic(context: &Context, name: &str) -> Result<Target, &'static str> {
 fn append(
     context: &Context,
     topic: &Arc<Topic>,
-    number: i32,
+    partition: i32,
     batch: Vec<u8>,
     done: impl FnOnce(Result<(), Code>) + Send + 'static,
 ) {
     let Some(member) = &context.member else {
-        return context.with_leader(topic, number, |leader| match leader {
+        return context.with_leader(topic, partition, |leader| match leader {
             Ok(leader) => leader.append(
                 |log, options| log.start_append(batch, options),
                 |end| done(end.map(drop).map_err(|why| why.code())),
@@ -212,11 +212,12 @@ fn append(
     if batch.len() + REQUEST_HEAD_BYTES > context.options.request_bytes_max {
         return done(Err(Code::MessageTooLarge));
     }
-    let data = PartitionProduceData::default().with_index(number).with_records(Some(batch.into()));
+    let data =
+        PartitionProduceData::default().with_index(partition).with_records(Some(batch.into()));
     let data = TopicProduceData::default().with_topic_id(topic.id).with_partition_data(vec![data]);
     let request =
         ProduceRequest::default().with_acks(-1).with_timeout_ms(5_000).with_topic_data(vec![data]);
-    member.ask_leader(&topic.id, number, request, |response| {
+    member.ask_leader(&topic.id, partition, request, |response| {
         let code = response.and_then(|response| {
             Some(response.responses.first()?.partition_responses.first()?.error_code)
         });

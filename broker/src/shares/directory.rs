@@ -2,19 +2,19 @@
 
 #![forbid(unsafe_code)]
 
-use super::progress::{Key, Order, Progress};
-use super::stored::Stored;
+use super::coordinator::ShareCoordinatorShard;
+use super::state::{PersisterApi, SharePartitionKey, ShareState};
 use crate::coordinator::{Change, partition_of};
 use loglane::{Error, StoredRecord};
 use std::path::Path;
 
 /// What some partitions of `__share_group_state` say.
 #[derive(Default)]
-pub(crate) struct StoredStates(Stored);
+pub(crate) struct StoredStates(ShareCoordinatorShard);
 
 impl StoredStates {
     /// The partition that has a state, if the topic has this many.
-    pub(crate) fn number_of(key: &Key, count: u32) -> u32 {
+    pub(crate) fn index_of(key: &SharePartitionKey, count: u32) -> u32 {
         partition_of(&key.text(), i32::try_from(count).unwrap_or(i32::MAX)).unsigned_abs()
     }
 
@@ -47,20 +47,25 @@ impl StoredStates {
         result
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = (&Key, &Progress)> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&SharePartitionKey, &ShareState)> {
         self.0.all()
     }
 
     /// Returns the records that give a partition this progress in place of its own. Its state epoch does not go back.
-    pub(crate) fn replace(&mut self, key: &Key, mut with: Progress, now_ms: i64) -> Vec<Change> {
+    pub(crate) fn replace(
+        &mut self,
+        key: &SharePartitionKey,
+        mut with: ShareState,
+        now_ms: i64,
+    ) -> Vec<Change> {
         let known = self.0.get(key).map_or(0, |known| known.state_epoch);
         with.state_epoch = with.state_epoch.max(known);
-        let orders = [Order::Initialize, Order::Write].into_iter();
-        orders.filter_map(|order| self.0.change(key, order, &with, now_ms).ok()).collect()
+        let entries = [PersisterApi::Initialize, PersisterApi::Write].into_iter();
+        entries.filter_map(|api| self.0.change(key, api, &with, now_ms).ok()).collect()
     }
 
     /// Returns the record that deletes the state of a partition.
-    pub(crate) fn delete(&mut self, key: &Key) -> Vec<Change> {
-        self.0.change(key, Order::Delete, &Progress::default(), 0).into_iter().collect()
+    pub(crate) fn delete(&mut self, key: &SharePartitionKey) -> Vec<Change> {
+        self.0.change(key, PersisterApi::Delete, &ShareState::default(), 0).into_iter().collect()
     }
 }

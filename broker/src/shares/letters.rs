@@ -10,8 +10,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::progress::Key;
-use super::window::{Archiving, Reason};
+use super::in_flight::{Archiving, Reason};
+use super::state::SharePartitionKey;
 use crate::configs::QueueRules;
 use loglane::format::{BatchBuilder, Codec};
 use loglane::{Error, Isolation, Partition, StoredRecord};
@@ -22,8 +22,8 @@ use std::ops::Range;
 const BATCH_BYTES: usize = 64 << 10;
 
 /// The letters that records in a row still need.
-pub(super) struct Letters {
-    key: Key,
+pub(super) struct DeadLetters {
+    key: SharePartitionKey,
     log: Partition,
     pub(super) offsets: Range<i64>,
     delivery_count: i16,
@@ -38,7 +38,7 @@ pub(super) struct Letters {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Content {
     KeyAndValue,
-    Key,
+    SharePartitionKey,
     Nothing,
 }
 
@@ -49,15 +49,20 @@ pub(super) struct Size {
     bytes: usize,
 }
 
-impl Letters {
-    pub(super) fn new(key: Key, log: Partition, records: Archiving, rules: &QueueRules) -> Letters {
+impl DeadLetters {
+    pub(super) fn new(
+        key: SharePartitionKey,
+        log: Partition,
+        records: Archiving,
+        rules: &QueueRules,
+    ) -> DeadLetters {
         let Archiving { offsets, delivery_count, reason } = records;
         // The coordinator stores no reason, so an earlier leader's is inferred from the count.
         let reason = reason.unwrap_or(match delivery_count >= rules.deliveries_max {
             true => Reason::TooManyDeliveries,
             false => Reason::Rejected,
         });
-        Letters {
+        DeadLetters {
             key,
             log,
             offsets,
@@ -88,7 +93,7 @@ impl Letters {
             let record = self.copies_records.then(|| records.next_if(is_next)).flatten();
             let (key, value) = match (record.transpose()?, self.content) {
                 (Some(record), Content::KeyAndValue) => (record.key, record.value),
-                (Some(record), Content::Key) => (record.key, None),
+                (Some(record), Content::SharePartitionKey) => (record.key, None),
                 _ => (None, None),
             };
             let key = key.or_else(|| self.makes_keys.then(|| self.key_of(offset).into()));
@@ -119,7 +124,7 @@ impl Letters {
         };
         [
             ("__dlq.errors.topic", self.log.name().topic().to_owned()),
-            ("__dlq.errors.partition", self.key.number.to_string()),
+            ("__dlq.errors.partition", self.key.partition.to_string()),
             ("__dlq.errors.offset", offset.to_string()),
             ("__dlq.errors.group", self.key.group.to_string()),
             ("__dlq.errors.delivery.count", self.delivery_count.to_string()),
@@ -146,8 +151,8 @@ impl Letters {
             _ if code == Code::InvalidRecord && !self.makes_keys => self.makes_keys = true,
             _ if !is_too_large => return false,
             _ if size.count > 1 => self.bytes_max = size.bytes / 2,
-            Content::KeyAndValue => self.content = Content::Key,
-            Content::Key => self.content = Content::Nothing,
+            Content::KeyAndValue => self.content = Content::SharePartitionKey,
+            Content::SharePartitionKey => self.content = Content::Nothing,
             Content::Nothing => return false,
         }
         true

@@ -13,37 +13,37 @@
 //! | file | what |
 //! |---|---|
 //! | `session.rs` | the partitions that a worker reads at this broker |
-//! | `queue.rs` | one partition of one group: workers that wait, and changes on their way to the coordinator |
-//! | `window.rs` | the states of its records, as a state machine |
-//! | `taking.rs` | finds the batches for a worker |
+//! | `partition.rs` | one partition of one group: workers that wait, and changes on their way to the coordinator |
+//! | `in_flight.rs` | the states of its records, as a state machine |
+//! | `acquire.rs` | finds the batches for a worker |
 //! | `letters.rs`, `dead_letters.rs` | the letters for records that are put aside, and how they reach their topic |
-//! | `progress.rs` | what leaders and coordinators tell each other |
-//! | `states.rs`, `wire.rs` | how that reaches the coordinator |
-//! | `stored.rs` | the coordinator |
+//! | `state.rs` | what leaders and coordinators tell each other |
+//! | `persister.rs`, `wire.rs` | how that reaches the coordinator |
+//! | `coordinator.rs` | the coordinator |
 //! | `directory.rs` | its records, for the program |
 
 #![forbid(unsafe_code)]
 
+mod acquire;
+mod coordinator;
 mod dead_letters;
 mod directory;
+mod in_flight;
 mod letters;
-mod progress;
-mod queue;
+mod partition;
+mod persister;
 mod session;
-mod states;
-mod stored;
-mod taking;
-mod window;
+mod state;
 mod wire;
 
+pub(crate) use acquire::{AcquireLimits, Acquired, Availability};
 pub(crate) use directory::StoredStates;
-pub(crate) use progress::{Key, Order, Progress};
-pub(crate) use queue::{Queue, Waiter};
+pub(crate) use in_flight::{ACCEPT, AcknowledgementBatch, Counts, RELEASE, RENEW};
+pub(crate) use partition::{SharePartition, Waiter};
+pub(crate) use persister::Persister;
 pub(crate) use session::{Session, Sessions};
-pub(crate) use states::States;
-pub(crate) use taking::{Supply, Taken, Wish};
-pub(crate) use window::{ACCEPT, Counts, RELEASE, RENEW, Verdicts};
-pub(crate) use wire::Call;
+pub(crate) use state::{PersisterApi, SharePartitionKey, ShareState};
+pub(crate) use wire::PersisterCall;
 
 use crate::collections::HashMap;
 use crate::context::Context;
@@ -58,10 +58,10 @@ use std::sync::{Arc, Weak};
 
 /// The queues of this broker.
 pub(crate) struct Shares {
-    pub(crate) states: Arc<States>,
+    pub(crate) persister: Arc<Persister>,
     pub(crate) sessions: Sessions,
     /// Sessions keep a queue. Without them it goes, so that the next worker finds offsets that an administrator has changed meanwhile.
-    queues: Mutex<HashMap<Key, Weak<Queue>>>,
+    share_partitions: Mutex<HashMap<SharePartitionKey, Weak<SharePartition>>>,
     /// The counts of each group and topic since the start.
     counts: Mutex<BTreeMap<(StrBytes, TopicName), Arc<Counts>>>,
     retries: Retries,
@@ -69,48 +69,59 @@ pub(crate) struct Shares {
 
 impl Shares {
     pub(crate) fn new(context: &Arc<Context>) -> Arc<Shares> {
-        let (sessions, queues, counts, retries) = Default::default();
+        let (sessions, share_partitions, counts, retries) = Default::default();
         Arc::new_cyclic(|this| {
-            let states = States::new(context, this.clone());
-            Shares { states, sessions, queues, counts, retries }
+            let persister = Persister::new(context, this.clone());
+            Shares { persister, sessions, share_partitions, counts, retries }
         })
     }
 
     /// Finds a queue, or begins to load it.
-    fn queue(self: &Arc<Shares>, key: Key, topic: &Arc<Topic>) -> Arc<Queue> {
-        let mut queues = self.queues.lock();
-        if let Some(known) =
-            queues.get(&key).and_then(Weak::upgrade).filter(|queue| queue.is_alive())
+    fn share_partition(
+        self: &Arc<Shares>,
+        key: SharePartitionKey,
+        topic: &Arc<Topic>,
+    ) -> Arc<SharePartition> {
+        let mut share_partitions = self.share_partitions.lock();
+        if let Some(known) = share_partitions
+            .get(&key)
+            .and_then(Weak::upgrade)
+            .filter(|share_partition| share_partition.is_alive())
         {
             return known;
         }
-        if queues.len() == queues.capacity() {
-            queues.retain(|_, queue| queue.strong_count() > 0);
+        if share_partitions.len() == share_partitions.capacity() {
+            share_partitions.retain(|_, share_partition| share_partition.strong_count() > 0);
         }
-        let queue = Queue::new(self, key.clone(), topic);
-        queues.insert(key, Arc::downgrade(&queue));
-        drop(queues);
-        queue.load(topic);
-        queue
+        let share_partition = SharePartition::new(self, key.clone(), topic);
+        share_partitions.insert(key, Arc::downgrade(&share_partition));
+        drop(share_partitions);
+        share_partition.load(topic);
+        share_partition
     }
 
     /// Ends a queue whose offsets were reset or deleted. A session may outlive its worker's membership, and would keep the old ones.
-    fn end_queue(&self, key: &Key) {
-        let queue = self.queues.lock().remove(key).and_then(|queue| queue.upgrade());
-        if let Some(queue) = queue {
-            queue.fail(Code::NotLeaderOrFollower);
+    fn end_partition(&self, key: &SharePartitionKey) {
+        let share_partition = self
+            .share_partitions
+            .lock()
+            .remove(key)
+            .and_then(|share_partition| share_partition.upgrade());
+        if let Some(share_partition) = share_partition {
+            share_partition.fail(Code::NotLeaderOrFollower);
         }
     }
 
     /// Ends the queues of deleted topics, and of partitions that this broker no longer leads. Their files are closed then, also if a worker keeps
     /// its session.
     pub(crate) fn follow_topics(&self) {
-        let queues: Vec<_> = self.queues.lock().values().filter_map(Weak::upgrade).collect();
-        for queue in queues {
-            if self.states.context.topics.by_id(&queue.key.topic).is_none() {
-                queue.fail(Code::UnknownTopicOrPartition);
-            } else if !queue.is_alive() {
-                queue.go_on();
+        let share_partitions: Vec<_> =
+            self.share_partitions.lock().values().filter_map(Weak::upgrade).collect();
+        for share_partition in share_partitions {
+            if self.persister.context.topics.by_id(&share_partition.key.topic).is_none() {
+                share_partition.fail(Code::UnknownTopicOrPartition);
+            } else if !share_partition.is_alive() {
+                share_partition.poll();
             }
         }
     }

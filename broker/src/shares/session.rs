@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Key, Queue, Shares};
+use super::{SharePartition, SharePartitionKey, Shares};
 use crate::collections::HashMap;
 use crate::sync::Mutex;
 use crate::topics::Topic;
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 /// A topic's id, and the number of a partition.
-type Place = (Uuid, i32);
+type TopicIdPartition = (Uuid, i32);
 
 /// All sessions, by their groups and workers.
 #[derive(Default)]
@@ -22,19 +22,19 @@ pub(crate) struct Sessions(Mutex<HashMap<(StrBytes, StrBytes), Weak<Session>>>);
 
 pub(crate) struct Session {
     pub(crate) group: StrBytes,
-    pub(crate) worker: StrBytes,
-    state: Mutex<State>,
+    pub(crate) member_id: StrBytes,
+    state: Mutex<SessionState>,
 }
 
 #[derive(Default)]
-struct State {
+struct SessionState {
     /// The epoch of the next request; `None` when the session is closed.
     epoch: Option<i32>,
-    wanted: BTreeSet<Place>,
+    wanted: BTreeSet<TopicIdPartition>,
     /// The worker may have locks in all of these, also if it no longer wants their records.
-    queues: HashMap<Place, Arc<Queue>>,
+    share_partitions: HashMap<TopicIdPartition, Arc<SharePartition>>,
     /// The error codes of the partitions in the last response to a fetch.
-    told: HashMap<Place, i16>,
+    reported: HashMap<TopicIdPartition, i16>,
 }
 
 impl Sessions {
@@ -42,11 +42,12 @@ impl Sessions {
     pub(crate) fn open(
         &self,
         group: &str,
-        worker: &str,
+        member_id: &str,
         sessions_max: usize,
     ) -> Result<Arc<Session>, Code> {
-        let [group, worker] = [group, worker].map(|text| StrBytes::from_string(text.to_owned()));
-        let (key, mut all) = ((group.clone(), worker.clone()), self.0.lock());
+        let [group, member_id] =
+            [group, member_id].map(|text| StrBytes::from_string(text.to_owned()));
+        let (key, mut all) = ((group.clone(), member_id.clone()), self.0.lock());
         if all.len() >= sessions_max.min(all.capacity()) {
             all.retain(|_, session| session.strong_count() > 0);
         }
@@ -54,12 +55,17 @@ impl Sessions {
             return Err(Code::ShareSessionLimitReached);
         }
         let last = all.get(&key).and_then(Weak::upgrade);
-        let queues =
-            last.map(|last| std::mem::take(&mut *last.state.lock()).queues).unwrap_or_default();
+        let share_partitions = last
+            .map(|last| std::mem::take(&mut *last.state.lock()).share_partitions)
+            .unwrap_or_default();
         let session = Arc::new(Session {
             group,
-            worker,
-            state: Mutex::new(State { epoch: Some(1), queues, ..State::default() }),
+            member_id,
+            state: Mutex::new(SessionState {
+                epoch: Some(1),
+                share_partitions,
+                ..SessionState::default()
+            }),
         });
         all.insert(key, Arc::downgrade(&session));
         Ok(session)
@@ -69,10 +75,10 @@ impl Sessions {
     pub(crate) fn find(
         &self,
         group: &StrBytes,
-        worker: &StrBytes,
+        member_id: &StrBytes,
         epoch: i32,
     ) -> Result<Arc<Session>, Code> {
-        let (key, mut all) = ((group.clone(), worker.clone()), self.0.lock());
+        let (key, mut all) = ((group.clone(), member_id.clone()), self.0.lock());
         let session = if epoch == -1 { all.remove(&key) } else { all.get(&key).cloned() };
         drop(all);
         let session =
@@ -90,46 +96,55 @@ impl Session {
     /// Changes which partitions the worker reads, and returns them. Each request has another one first, so that none starves.
     pub(crate) fn want(
         &self,
-        more: impl Iterator<Item = Place>,
-        fewer: impl Iterator<Item = Place>,
-    ) -> Vec<Place> {
+        more: impl Iterator<Item = TopicIdPartition>,
+        fewer: impl Iterator<Item = TopicIdPartition>,
+    ) -> Vec<TopicIdPartition> {
         let mut state = self.state.lock();
         state.wanted.extend(more);
         for place in fewer {
             state.wanted.remove(&place);
-            if state.queues.get(&place).is_some_and(|queue| !queue.is_alive()) {
-                state.queues.remove(&place);
+            if state
+                .share_partitions
+                .get(&place)
+                .is_some_and(|share_partition| !share_partition.is_alive())
+            {
+                state.share_partitions.remove(&place);
             }
         }
-        let mut wanted: Vec<Place> = state.wanted.iter().copied().collect();
-        let turn = state.epoch.unwrap_or(0).unsigned_abs() as usize % wanted.len().max(1);
-        wanted.rotate_left(turn);
+        let mut wanted: Vec<TopicIdPartition> = state.wanted.iter().copied().collect();
+        let rotation = state.epoch.unwrap_or(0).unsigned_abs() as usize % wanted.len().max(1);
+        wanted.rotate_left(rotation);
         wanted
     }
 
     /// The queue of a partition for this worker's group.
-    pub(crate) fn queue(
+    pub(crate) fn share_partition(
         &self,
         shares: &Arc<Shares>,
         topic: &Arc<Topic>,
-        number: i32,
-    ) -> Arc<Queue> {
-        let known = self.state.lock().queues.get(&(topic.id, number)).cloned();
-        known.filter(|queue| queue.is_alive()).unwrap_or_else(|| {
-            let queue =
-                shares.queue(Key { group: self.group.clone(), topic: topic.id, number }, topic);
-            self.state.lock().queues.insert((topic.id, number), Arc::clone(&queue));
-            queue
+        partition: i32,
+    ) -> Arc<SharePartition> {
+        let known = self.state.lock().share_partitions.get(&(topic.id, partition)).cloned();
+        known.filter(|share_partition| share_partition.is_alive()).unwrap_or_else(|| {
+            let share_partition = shares.share_partition(
+                SharePartitionKey { group: self.group.clone(), topic: topic.id, partition },
+                topic,
+            );
+            self.state
+                .lock()
+                .share_partitions
+                .insert((topic.id, partition), Arc::clone(&share_partition));
+            share_partition
         })
     }
 
     /// Whether the last response to a fetch had this error for the partition.
-    pub(crate) fn has_told(&self, place: Place, code: Code) -> bool {
-        self.state.lock().told.get(&place) == Some(&code.code())
+    pub(crate) fn was_reported(&self, place: TopicIdPartition, code: Code) -> bool {
+        self.state.lock().reported.get(&place) == Some(&code.code())
     }
 
-    pub(crate) fn set_told(&self, codes: impl Iterator<Item = (Place, i16)>) {
-        self.state.lock().told = codes.filter(|(_, code)| *code != 0).collect();
+    pub(crate) fn set_reported(&self, codes: impl Iterator<Item = (TopicIdPartition, i16)>) {
+        self.state.lock().reported = codes.filter(|(_, code)| *code != 0).collect();
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -138,7 +153,10 @@ impl Session {
 
     pub(crate) fn close(&self) {
         let state = std::mem::take(&mut *self.state.lock());
-        state.queues.values().for_each(|queue| queue.release(&self.worker));
+        state
+            .share_partitions
+            .values()
+            .for_each(|share_partition| share_partition.release(&self.member_id));
     }
 }
 

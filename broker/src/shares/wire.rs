@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::progress::{Key, Order, Progress, Stretch, stretches};
+use super::state::{PersisterApi, SharePartitionKey, ShareState, StateBatch, state_batches};
 use crate::cluster::{Errand, Peer};
 use crate::collections::HashMap;
 use loglane::Uuid;
@@ -11,83 +11,83 @@ use loglane_protocol::messages as kafka;
 use loglane_protocol::{Request, StrBytes};
 use std::collections::BTreeMap;
 
-type Told = Result<Progress, Code>;
-pub(crate) type Then = Box<dyn FnOnce(Told) + Send>;
+type StateResult = Result<ShareState, Code>;
+pub(crate) type Callback = Box<dyn FnOnce(StateResult) + Send>;
 
 /// An order for one partition.
-pub(crate) struct Asked {
-    pub(super) key: Key,
-    pub(super) order: Order,
-    pub(super) given: Progress,
-    pub(super) then: Then,
+pub(crate) struct PersisterRequest {
+    pub(super) key: SharePartitionKey,
+    pub(super) api: PersisterApi,
+    pub(super) given: ShareState,
+    pub(super) callback: Callback,
 }
 
 /// A request with one order for partitions of one group.
-pub(crate) trait Call: Request {
-    const ORDER: Order;
+pub(crate) trait PersisterCall: Request {
+    const API: PersisterApi;
 
-    fn of(group: StrBytes, asked: &[Asked]) -> Self;
-    fn orders(&self) -> Vec<(Key, Progress)>;
-    fn response(told: &[(Key, Told)]) -> Self::Response;
-    fn answers(response: Self::Response) -> HashMap<(Uuid, i32), Told>;
+    fn of(group: StrBytes, queued: &[PersisterRequest]) -> Self;
+    fn entries(&self) -> Vec<(SharePartitionKey, ShareState)>;
+    fn response(outcome: &[(SharePartitionKey, StateResult)]) -> Self::Response;
+    fn answers(response: Self::Response) -> HashMap<(Uuid, i32), StateResult>;
 }
 
-/// Each pair is a field of the message and the field of [`Progress`] that it stands for. The name in brackets is the field with the stretches.
+/// Each pair is a field of the message and the field of [`ShareState`] that it stands for. The name in brackets is the field with the stretches.
 macro_rules! call {
     (
-        $order:ident: $request:ident,
+        $api:ident: $request:ident,
         $asks:ident::$topic:ident { $($sent:ident: $given:ident),* } $([$changed:ident])?,
         $tells:ident::$result:ident { $($got:ident: $known:ident),* } $([$all:ident])?
     ) => {
         #[allow(unused_variables, clippy::needless_update, reason = "some orders have no fields, and one has all")]
-        impl Call for kafka::$request {
-            const ORDER: Order = Order::$order;
+        impl PersisterCall for kafka::$request {
+            const API: PersisterApi = PersisterApi::$api;
 
-            fn of(group_id: StrBytes, asked: &[Asked]) -> Self {
-                let partition = |Asked { key, given, .. }: &Asked| kafka::$asks::PartitionData {
-                    partition: key.number,
+            fn of(group_id: StrBytes, queued: &[PersisterRequest]) -> Self {
+                let partition = |PersisterRequest { key, given, .. }: &PersisterRequest| kafka::$asks::PartitionData {
+                    partition: key.partition,
                     $($sent: given.$given,)*
-                    $($changed: stretches!(given.stretches => kafka::$asks::StateBatch),)?
+                    $($changed: state_batches!(given.state_batches => kafka::$asks::StateBatch),)?
                 };
-                let topics = asked.chunk_by(|a, b| a.key.topic == b.key.topic).filter_map(|all| {
+                let topics = queued.chunk_by(|a, b| a.key.topic == b.key.topic).filter_map(|all| {
                     Some(kafka::$asks::$topic { topic_id: all.first()?.key.topic, partitions: all.iter().map(partition).collect() })
                 });
                 Self { group_id, topics: topics.collect() }
             }
 
-            fn orders(&self) -> Vec<(Key, Progress)> {
+            fn entries(&self) -> Vec<(SharePartitionKey, ShareState)> {
                 // The coordinator keeps the name, which must not keep the request in memory.
                 let group = StrBytes::from_string(self.group_id.to_string());
                 let all = self.topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (topic.topic_id, one)));
                 let all = all.map(|(topic, one)| {
-                    let given = Progress { $($given: one.$sent,)* $(stretches: stretches!(one.$changed => Stretch),)? ..Progress::default() };
-                    (Key { group: group.clone(), topic, number: one.partition }, given)
+                    let given = ShareState { $($given: one.$sent,)* $(state_batches: state_batches!(one.$changed => StateBatch),)? ..ShareState::default() };
+                    (SharePartitionKey { group: group.clone(), topic, partition: one.partition }, given)
                 });
                 all.collect()
             }
 
-            fn response(told: &[(Key, Told)]) -> Self::Response {
-                let partition = |(key, told): &(Key, Told)| {
-                    let result = kafka::$tells::PartitionResult::default().with_partition(key.number);
-                    match told {
+            fn response(outcome: &[(SharePartitionKey, StateResult)]) -> Self::Response {
+                let partition = |(key, outcome): &(SharePartitionKey, StateResult)| {
+                    let result = kafka::$tells::PartitionResult::default().with_partition(key.partition);
+                    match outcome {
                         Ok(known) => kafka::$tells::PartitionResult {
                             $($got: known.$known,)*
-                            $($all: stretches!(known.stretches => kafka::$tells::StateBatch),)?
+                            $($all: state_batches!(known.state_batches => kafka::$tells::StateBatch),)?
                             ..result
                         },
                         Err(code) => result.with_error_code(code.code()),
                     }
                 };
-                let topics = told.chunk_by(|a, b| a.0.topic == b.0.topic).filter_map(|all| {
+                let topics = outcome.chunk_by(|a, b| a.0.topic == b.0.topic).filter_map(|all| {
                     Some(kafka::$tells::$result { topic_id: all.first()?.0.topic, partitions: all.iter().map(partition).collect() })
                 });
                 Self::Response { results: topics.collect() }
             }
 
-            fn answers(response: Self::Response) -> HashMap<(Uuid, i32), Told> {
+            fn answers(response: Self::Response) -> HashMap<(Uuid, i32), StateResult> {
                 let all = response.results.iter().flat_map(|topic| topic.partitions.iter().map(|one| (topic.topic_id, one)));
                 let all = all.map(|(topic, one)| {
-                    let known = Progress { $($known: one.$got,)* $(stretches: stretches!(one.$all => Stretch),)? ..Progress::default() };
+                    let known = ShareState { $($known: one.$got,)* $(state_batches: state_batches!(one.$all => StateBatch),)? ..ShareState::default() };
                     ((topic, one.partition), Code::try_from_code(one.error_code).map_or(Ok(known), Err))
                 });
                 all.collect()
@@ -126,38 +126,44 @@ call! {
     delete_share_group_state_response::DeleteStateResult {}
 }
 
-impl Errand for Asked {
+impl Errand for PersisterRequest {
     const NAME: &str = "share";
-    type Key = Key;
+    type Key = SharePartitionKey;
 
-    fn key(&self) -> Key {
+    fn key(&self) -> SharePartitionKey {
         self.key.clone()
     }
 
-    fn carry(to: &mut Peer, all: BTreeMap<Key, Asked>) -> Vec<Asked> {
-        let mut requests: BTreeMap<(StrBytes, Order), Vec<Asked>> = BTreeMap::new();
-        for (key, asked) in all {
-            requests.entry((key.group, asked.order)).or_default().push(asked);
+    fn carry(
+        to: &mut Peer,
+        all: BTreeMap<SharePartitionKey, PersisterRequest>,
+    ) -> Vec<PersisterRequest> {
+        let mut requests: BTreeMap<(StrBytes, PersisterApi), Vec<PersisterRequest>> =
+            BTreeMap::new();
+        for (key, queued) in all {
+            requests.entry((key.group, queued.api)).or_default().push(queued);
         }
-        for ((group, order), asked) in requests {
-            let send = match order {
-                Order::Initialize => send::<kafka::InitializeShareGroupStateRequest>,
-                Order::Read => send::<kafka::ReadShareGroupStateRequest>,
-                Order::Summary => send::<kafka::ReadShareGroupStateSummaryRequest>,
-                Order::Write => send::<kafka::WriteShareGroupStateRequest>,
-                Order::Delete => send::<kafka::DeleteShareGroupStateRequest>,
+        for ((group, api), queued) in requests {
+            let send = match api {
+                PersisterApi::Initialize => send::<kafka::InitializeShareGroupStateRequest>,
+                PersisterApi::Read => send::<kafka::ReadShareGroupStateRequest>,
+                PersisterApi::Summary => send::<kafka::ReadShareGroupStateSummaryRequest>,
+                PersisterApi::Write => send::<kafka::WriteShareGroupStateRequest>,
+                PersisterApi::Delete => send::<kafka::DeleteShareGroupStateRequest>,
             };
-            send(to, group, asked);
+            send(to, group, queued);
         }
         Vec::new()
     }
 }
 
-fn send<C: Call>(to: &mut Peer, group: StrBytes, asked: Vec<Asked>) {
-    let mut answers = to.call(&C::of(group, &asked)).map(C::answers).unwrap_or_default();
-    for Asked { key, then, .. } in asked {
-        then(
-            answers.remove(&(key.topic, key.number)).unwrap_or(Err(Code::CoordinatorNotAvailable)),
+fn send<C: PersisterCall>(to: &mut Peer, group: StrBytes, queued: Vec<PersisterRequest>) {
+    let mut answers = to.call(&C::of(group, &queued)).map(C::answers).unwrap_or_default();
+    for PersisterRequest { key, callback, .. } in queued {
+        callback(
+            answers
+                .remove(&(key.topic, key.partition))
+                .unwrap_or(Err(Code::CoordinatorNotAvailable)),
         );
     }
 }

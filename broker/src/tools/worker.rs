@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// A broker without records answers after this time.
 const WAIT_MS: i32 = 500;
 
@@ -158,7 +158,7 @@ impl Worker {
     }
 
     fn ask<R: Request>(&mut self, request: &R) -> io::Result<R::Response> {
-        self.connection(&self.coordinator.clone())?.0.call(request, PATIENCE)
+        self.connection(&self.coordinator.clone())?.0.call(request, REQUEST_TIMEOUT)
     }
 
     /// Sends the next request of the session with the last broker.
@@ -168,7 +168,7 @@ impl Worker {
     ) -> io::Result<R::Response> {
         let (connection, next) = self.connection(&self.last.clone())?;
         let epoch = std::mem::replace(next, next.checked_add(1).unwrap_or(1));
-        connection.call(&request(epoch), PATIENCE)
+        connection.call(&request(epoch), REQUEST_TIMEOUT)
     }
 
     /// Sends a heartbeat if one is due, and finds the leaders of new partitions.
@@ -207,11 +207,14 @@ impl Worker {
 
     /// Waits until the leaders have loaded the states of the partitions. Until then an empty response says nothing.
     fn load(&mut self) -> io::Result<()> {
-        for (leader, numbers) in self.leaders.clone() {
+        for (leader, partitions) in self.leaders.clone() {
             self.last = leader;
-            self.fetch(&numbers, 0)?;
+            self.fetch(&partitions, 0)?;
             // A leader answers an acknowledgement without verdicts when it has the state.
-            self.acknowledge(numbers.iter().map(|number| (*number, Vec::new())).collect(), false)?;
+            self.acknowledge(
+                partitions.iter().map(|partition| (*partition, Vec::new())).collect(),
+                false,
+            )?;
         }
         self.are_loaded = true;
         Ok(())
@@ -228,9 +231,9 @@ impl Worker {
         }
         let mut leaders: Vec<_> = self.leaders.clone().into_iter().collect();
         leaders.sort_by_key(|(leader, _)| *leader <= self.last);
-        for (leader, numbers) in leaders {
+        for (leader, partitions) in leaders {
             self.last = leader;
-            let deliveries = self.fetch(&numbers, count)?;
+            let deliveries = self.fetch(&partitions, count)?;
             if !deliveries.is_empty() {
                 return Ok(Some(deliveries));
             }
@@ -239,9 +242,9 @@ impl Worker {
     }
 
     /// Takes up to `count` records of these partitions from the last broker.
-    fn fetch(&mut self, numbers: &BTreeSet<i32>, count: i32) -> io::Result<Vec<Delivery>> {
+    fn fetch(&mut self, indexes: &BTreeSet<i32>, count: i32) -> io::Result<Vec<Delivery>> {
         let partitions =
-            numbers.iter().map(|number| FetchPartition::default().with_partition_index(*number));
+            indexes.iter().map(|index| FetchPartition::default().with_partition_index(*index));
         let request = ShareFetchRequest {
             group_id: Some(self.beat.0.group_id.clone()),
             member_id: Some(self.beat.0.member_id.clone()),
@@ -287,13 +290,13 @@ impl Worker {
     /// As [`Worker::join`].
     pub fn judge(&mut self, verdicts: &BTreeMap<(i32, i64), Verdict>) -> io::Result<()> {
         let mut partitions: BTreeMap<i32, Vec<AcknowledgementBatch>> = BTreeMap::new();
-        for (&(number, offset), verdict) in verdicts {
+        for (&(partition, offset), verdict) in verdicts {
             let batch = AcknowledgementBatch {
                 first_offset: offset,
                 last_offset: offset,
                 acknowledge_types: vec![*verdict as i8],
             };
-            partitions.entry(number).or_default().push(batch);
+            partitions.entry(partition).or_default().push(batch);
         }
         self.acknowledge(partitions, verdicts.values().any(|verdict| *verdict == Verdict::Renew))?;
         self.stay()

@@ -6,11 +6,11 @@
 #![forbid(unsafe_code)]
 
 use super::transaction::{self, Transaction};
-use super::{ending, new_producer_id, record};
+use super::{markers, new_producer_id, record};
 use crate::clock::{LastUse, Now};
 use crate::collections::HashMap;
 use crate::context::Context;
-use crate::coordinator::{self, Fate, Part, State, records};
+use crate::coordinator::{self, CoordinatorPartition, CoordinatorShard, WriteOutcome, records};
 use crate::error::code_of;
 use crate::groups::Groups;
 use loglane::Partition;
@@ -23,15 +23,15 @@ use std::sync::Arc;
 const IDS_MAX: usize = 10_000_000;
 
 /// If the end of an open transaction is undone, the coordinator looks after this time whether the transaction is late.
-const AGAIN_MS: i64 = 1_000;
+const RETRY_BACKOFF_MS: i64 = 1_000;
 
 /// One partition of `__transaction_state`, with its transactional ids.
-pub(super) type Log = Part<Known>;
+pub(super) type TransactionPartition = CoordinatorPartition<TransactionShard>;
 
-pub(super) type Turn<'a> = coordinator::Turn<'a, Known>;
+pub(super) type ShardContext<'a> = coordinator::ShardContext<'a, TransactionShard>;
 
 #[derive(Default)]
-pub(super) struct Known {
+pub(super) struct TransactionShard {
     ids: HashMap<Arc<str>, Entry>,
     /// Open transactions by when their time is over, on the steady clock.
     open: BTreeSet<(i64, Arc<str>)>,
@@ -46,50 +46,50 @@ struct Entry {
     writes: usize,
 }
 
-impl State for Known {
+impl CoordinatorShard for TransactionShard {
     /// Groups learn here how a transaction ended in which they have committed offsets.
     type With = Arc<Groups>;
 
-    fn load(context: &Context, partition: &Partition) -> Result<Known, Code> {
-        Ok(Known::new(read(partition)?, context.now()))
+    fn load(context: &Context, partition: &Partition) -> Result<TransactionShard, Code> {
+        Ok(TransactionShard::new(read(partition)?, context.now()))
     }
 
     /// Finishes transactions that were decided, and sees to it that open ones time out.
-    fn begin(turn: &mut Turn<'_>) {
-        let ids = turn.state.ids.iter();
+    fn on_loaded(shard: &mut ShardContext<'_>) {
+        let ids = shard.state.ids.iter();
         let decided = ids.filter(|(_, entry)| entry.transaction.is_prepared());
         let decided = decided.map(|(id, entry)| (Arc::clone(id), Arc::clone(&entry.transaction)));
         for (id, transaction) in decided.collect::<Vec<_>>() {
-            ending::finish(turn, &id, Transaction::clone(&transaction));
+            markers::finish(shard, &id, Transaction::clone(&transaction));
         }
-        turn.expect_late(i64::MIN);
+        shard.schedule_timeout(i64::MIN);
     }
 
     /// Ends all transactions that are open or half finished. Nobody could end them later, and consumers of committed records would wait for
     /// ever. In a cluster the next coordinator goes on with them.
-    fn end(turn: &mut Turn<'_>) {
-        let known = std::mem::take(turn.state);
-        if turn.context.member.is_some() {
+    fn on_unloaded(shard: &mut ShardContext<'_>) {
+        let known = std::mem::take(shard.state);
+        if shard.context.member.is_some() {
             return;
         }
         for (id, entry) in known.ids {
             let mut transaction = Transaction::clone(&entry.transaction);
-            if transaction.state == transaction::State::Ongoing {
-                transaction.abort(new_producer_id, turn.context.now_ms());
+            if transaction.state == transaction::TransactionState::Ongoing {
+                transaction.abort(new_producer_id, shard.context.now_ms());
             }
             if transaction.is_prepared() {
-                ending::finish(turn, &id, transaction);
+                markers::finish(shard, &id, transaction);
             }
         }
     }
 
     /// Open transactions may be late.
-    fn alarm(turn: &mut Turn<'_>) {
-        turn.abort_late();
+    fn on_timer(shard: &mut ShardContext<'_>) {
+        shard.abort_timed_out();
     }
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// The epoch of this coordinator, which markers have.
     pub(super) fn epoch(&self) -> i32 {
         self.leader().epoch()
@@ -97,7 +97,7 @@ impl Turn<'_> {
 
     /// Whether a transactional id may be added.
     pub(super) fn room(&self) -> Result<(), Code> {
-        let limit = IDS_MAX / usize::try_from(self.part.count()).unwrap_or(1).max(1);
+        let limit = IDS_MAX / usize::try_from(self.partition.count()).unwrap_or(1).max(1);
         if self.state.ids.len() < limit {
             return Ok(());
         }
@@ -108,23 +108,25 @@ impl Turn<'_> {
         Err(Code::PolicyViolation)
     }
 
-    /// Takes over the new state of a transaction, and appends it. `settle` and `answer` are those of [`Turn::store`].
+    /// Takes over the new state of a transaction, and appends it. `settle` and `answer` are those of [`ShardContext::store`].
     pub(super) fn write(
         &mut self,
         id: &str,
         transaction: Transaction,
         now: Now,
-        settle: impl FnOnce(&mut Turn<'_>, Fate) + Send + 'static,
-        answer: impl FnOnce(&mut Turn<'_>, Result<(), Code>) + Send + 'static,
+        settle: impl FnOnce(&mut ShardContext<'_>, WriteOutcome) + Send + 'static,
+        answer: impl FnOnce(&mut ShardContext<'_>, Result<(), Code>) + Send + 'static,
     ) {
         let change = (record::key(id), Some(record::value(&transaction)));
         let (id, before) = self.state.begin_write(id, Arc::new(transaction), now);
-        let settle = move |turn: &mut Turn<'_>, fate| {
-            if fate == Fate::Undone && before.as_ref().and_then(Entry::ends).is_some() {
-                turn.set_alarm(turn.now().steady_ms + AGAIN_MS);
+        let settle = move |shard: &mut ShardContext<'_>, outcome| {
+            if outcome == WriteOutcome::RolledBack
+                && before.as_ref().and_then(Entry::ends).is_some()
+            {
+                shard.set_timer(shard.now().steady_ms + RETRY_BACKOFF_MS);
             }
-            turn.state.end_write(&id, before, fate);
-            settle(turn, fate);
+            shard.state.end_write(&id, before, outcome);
+            settle(shard, outcome);
         };
         self.store(&[change], settle, answer);
     }
@@ -134,10 +136,10 @@ impl Turn<'_> {
         let changes: Vec<_> = ids.iter().map(|id| (record::key(id), None)).collect();
         let forgotten = ids.iter().filter_map(|id| self.state.ids.remove_entry(id));
         let forgotten: Vec<_> = forgotten.collect();
-        let settle = move |turn: &mut Turn<'_>, fate| {
+        let settle = move |shard: &mut ShardContext<'_>, outcome| {
             // A later look finds the ids again.
-            if fate == Fate::Undone {
-                turn.state.ids.extend(forgotten);
+            if outcome == WriteOutcome::RolledBack {
+                shard.state.ids.extend(forgotten);
             }
         };
         self.store(&changes, settle, |_, _| {});
@@ -167,9 +169,9 @@ fn read(partition: &Partition) -> Result<HashMap<Arc<str>, Transaction>, Code> {
     Ok(ids)
 }
 
-impl Known {
-    fn new(ids: HashMap<Arc<str>, Transaction>, now: Now) -> Known {
-        let mut known = Known::default();
+impl TransactionShard {
+    fn new(ids: HashMap<Arc<str>, Transaction>, now: Now) -> TransactionShard {
+        let mut known = TransactionShard::default();
         known.ids.reserve(ids.len());
         for (id, transaction) in ids {
             let timeout_ms = transaction.limit_ms().unwrap_or(0);
@@ -193,13 +195,13 @@ impl Known {
         entry.is_some_and(|entry| entry.is_quiet() && entry.transaction.has_all(partitions))
     }
 
-    /// What `look` makes of each id.
-    pub(super) fn find<T>(&self, look: impl Fn(&str, &Transaction) -> Option<T>) -> Vec<T> {
-        self.ids.iter().filter_map(|(id, entry)| look(id, &entry.transaction)).collect()
+    /// What `select` makes of each id.
+    pub(super) fn find<T>(&self, select: impl Fn(&str, &Transaction) -> Option<T>) -> Vec<T> {
+        self.ids.iter().filter_map(|(id, entry)| select(id, &entry.transaction)).collect()
     }
 
     /// Open transactions whose time is over.
-    pub(super) fn late(&self, steady_ms: i64) -> impl Iterator<Item = &Arc<str>> {
+    pub(super) fn timed_out(&self, steady_ms: i64) -> impl Iterator<Item = &Arc<str>> {
         self.open.iter().take_while(move |(ends_ms, _)| *ends_ms <= steady_ms).map(|(_, id)| id)
     }
 
@@ -238,10 +240,10 @@ impl Known {
     }
 
     /// A write is committed, or the id gets back what it had before.
-    fn end_write(&mut self, id: &str, before: Option<Entry>, fate: Fate) {
+    fn end_write(&mut self, id: &str, before: Option<Entry>, outcome: WriteOutcome) {
         let Some(entry) = self.ids.get_mut(id) else { return };
         entry.writes -= 1;
-        if fate == Fate::Undone
+        if outcome == WriteOutcome::RolledBack
             && let Some((id, undone)) = self.take(id)
             && let Some(before) = before
         {
@@ -297,17 +299,17 @@ mod tests {
 
     #[test]
     fn an_open_transaction_is_late_when_its_own_time_is_over_whatever_the_date_is() {
-        let mut known = Known::default();
+        let mut known = TransactionShard::default();
         let open = transaction(Some(at(10)));
         let (id, before) = known.begin_write("a", Arc::clone(&open), at(10));
-        known.end_write(&id, before, Fate::Committed(0));
-        assert_eq!((known.late(1_009).count(), known.next_due_ms(0)), (0, 1_010));
+        known.end_write(&id, before, WriteOutcome::Committed(0));
+        assert_eq!((known.timed_out(1_009).count(), known.next_due_ms(0)), (0, 1_010));
         // Another partition is added much later, when the clock was set back by an hour.
         let mut later = Transaction::clone(&open);
         later.add(&Partitions::new(), 2, DATE_MS - 3_600_000);
         let now = Now { steady_ms: 900, date_ms: DATE_MS - 3_600_000 };
         known.begin_write("a", Arc::new(later), now);
-        assert_eq!((known.late(1_009).count(), known.late(1_010).count()), (0, 1));
+        assert_eq!((known.timed_out(1_009).count(), known.timed_out(1_010).count()), (0, 1));
         assert_eq!(known.next_due_ms(1_010), i64::MAX);
     }
 
@@ -316,26 +318,27 @@ mod tests {
         for (later_ms, left_ms) in [(400, 600), (5_000, 0), (-3_600_000, 1_000)] {
             let stored = Transaction::clone(&transaction(Some(at(0))));
             let ids = HashMap::from_iter([(Arc::from("a"), stored)]);
-            let known = Known::new(ids, Now { steady_ms: 70, date_ms: DATE_MS + later_ms });
+            let known =
+                TransactionShard::new(ids, Now { steady_ms: 70, date_ms: DATE_MS + later_ms });
             assert_eq!(known.next_due_ms(i64::MIN), 70 + left_ms);
         }
     }
 
     #[test]
     fn after_writes_that_are_undone_an_id_is_what_the_log_has() {
-        let mut known = Known::default();
+        let mut known = TransactionShard::default();
         let (id, before) = known.begin_write("a", transaction(None), at(0));
-        known.end_write(&id, before, Fate::Undone);
+        known.end_write(&id, before, WriteOutcome::RolledBack);
         assert!(known.get("a").is_none());
 
         let (empty, open) = (transaction(None), transaction(Some(at(5))));
         let [first, second, third] = [(&open, 5), (&empty, 6), (&open, 700)]
             .map(|(next, now_ms)| known.begin_write("a", Arc::clone(next), at(now_ms)).1);
-        known.end_write(&id, first, Fate::Committed(0));
-        known.end_write(&id, third, Fate::Undone);
-        assert_eq!((known.get("a"), known.late(i64::MAX).count()), (Some(&*empty), 0));
-        known.end_write(&id, second, Fate::Undone);
+        known.end_write(&id, first, WriteOutcome::Committed(0));
+        known.end_write(&id, third, WriteOutcome::RolledBack);
+        assert_eq!((known.get("a"), known.timed_out(i64::MAX).count()), (Some(&*empty), 0));
+        known.end_write(&id, second, WriteOutcome::RolledBack);
         assert!(known.has_on_disk("a", &Partitions::new()));
-        assert_eq!(known.late(1_005).count(), 1, "it is open again, with its time");
+        assert_eq!(known.timed_out(1_005).count(), 1, "it is open again, with its time");
     }
 }

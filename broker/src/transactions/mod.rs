@@ -14,30 +14,30 @@
 //! | `transaction.rs` | one transactional id as a state machine |
 //! | `record.rs` | Kafka's records of it |
 //! | `log.rs` | a partition of `__transaction_state`, and the ids that it has |
-//! | `ending.rs` | from a decision to the last marker |
-//! | `due.rs` | timeouts, and ids that nobody uses any more |
+//! | `markers.rs` | from a decision to the last marker |
+//! | `expiration.rs` | timeouts, and ids that nobody uses any more |
 
 #![forbid(unsafe_code)]
 
-mod due;
-mod ending;
+mod expiration;
 mod log;
+mod markers;
 mod record;
 mod transaction;
 
-pub(crate) use transaction::{EPOCH_FOR_EACH, Partitions, Producer, State, Transaction};
+pub(crate) use transaction::{EPOCH_FOR_EACH, Partitions, Producer, Transaction, TransactionState};
 
 use crate::context::Context;
-use crate::coordinator::{InternalTopic, load_all, part_of, partition_of};
+use crate::coordinator::{InternalTopic, find_partition, load_all, partition_of};
 use crate::gather::Gather;
 use crate::groups::Groups;
 use crate::internal::{self, OFFSETS, TRANSACTIONS};
 use crate::runtime;
 use crate::topics::Topic;
-use ending::{Reply, decide};
-use log::{Known, Log, Turn};
+use log::{ShardContext, TransactionPartition, TransactionShard};
 use loglane::io::DateWatch;
 use loglane_protocol::ResponseError as Code;
+use markers::{Reply, decide};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use transaction::{Ended, Initialised};
@@ -49,7 +49,7 @@ const ID_BYTES_MAX: usize = i16::MAX as usize;
 pub(crate) struct Transactions {
     context: Arc<Context>,
     groups: Arc<Groups>,
-    topic: InternalTopic<Known>,
+    topic: InternalTopic<TransactionShard>,
 }
 
 /// A producer id that no other producer has. It is random, so that the broker need not remember anything over a restart. Kafka counts its
@@ -76,7 +76,7 @@ impl Transactions {
 
     /// Loads all partitions in the background. Transactions that were decided before the start are finished, and open ones time out.
     pub(crate) fn start(self: &Arc<Transactions>) {
-        due::sweep_later(self, DateWatch::new(&*self.context.clock));
+        expiration::schedule_expiration(self, DateWatch::new(&*self.context.clock));
         self.load();
     }
 
@@ -87,7 +87,7 @@ impl Transactions {
 
     /// Fails the requests that wait until transactional ids are loaded, since the broker stops.
     pub(crate) fn stop(&self) {
-        self.logs().iter().for_each(Log::stop);
+        self.logs().iter().for_each(TransactionPartition::stop);
     }
 
     /// Returns the topic of transactions, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
@@ -103,35 +103,35 @@ impl Transactions {
     }
 
     /// The logs of all partitions of the topic as it is now; none if it is not there.
-    fn logs(&self) -> Arc<[Arc<Log>]> {
-        self.topic.parts(&self.context, &self.groups)
+    fn logs(&self) -> Arc<[Arc<TransactionPartition>]> {
+        self.topic.partitions(&self.context, &self.groups)
     }
 
-    /// Calls `then` in the turn of the partition that has a transactional id. If the partition is not loaded, `then` waits until it is. Other
+    /// Calls `callback` in the turn of the partition that has a transactional id. If the partition is not loaded, `callback` waits until it is. Other
     /// partitions are served meanwhile.
     fn at(
         self: &Arc<Transactions>,
         id: &str,
         may_make: bool,
-        then: impl FnOnce(Result<&mut Turn<'_>, Code>) + Send + 'static,
+        callback: impl FnOnce(Result<&mut ShardContext<'_>, Code>) + Send + 'static,
     ) {
-        if let Some(log) = part_of(&self.logs(), id) {
-            return log.run(then);
+        if let Some(log) = find_partition(&self.logs(), id) {
+            return log.run(callback);
         }
         if self.context.member.is_some() {
             // The metadata with the topic has not reached this broker yet.
-            return then(Err(Code::NotCoordinator));
+            return callback(Err(Code::NotCoordinator));
         }
         if !may_make {
-            return then(Err(Code::InvalidProducerIdMapping));
+            return callback(Err(Code::InvalidProducerIdMapping));
         }
         let (all, id) = (Arc::clone(self), id.to_owned());
         self.context.jobs.run(move || {
             // If the topic cannot be made, the broker's log has the reason, and clients ask again.
             let made = all.make_topic().ok();
-            match made.and_then(|_| part_of(&all.logs(), &id).cloned()) {
-                Some(log) => log.run(then),
-                None => then(Err(Code::CoordinatorNotAvailable)),
+            match made.and_then(|_| find_partition(&all.logs(), &id).cloned()) {
+                Some(log) => log.run(callback),
+                None => callback(Err(Code::CoordinatorNotAvailable)),
             }
         });
     }
@@ -148,21 +148,21 @@ impl Transactions {
             return reply(Err(Code::InvalidRequest));
         }
         let (all, own) = (Arc::clone(self), id.to_owned());
-        self.at(id, true, move |turn| {
-            let prepared = turn.and_then(|turn| {
-                let mut next = match turn.state.get(&own) {
+        self.at(id, true, move |shard| {
+            let prepared = shard.and_then(|shard| {
+                let mut next = match shard.state.get(&own) {
                     Some(transaction) => transaction.clone(),
-                    None => turn.room().map(|()| Transaction::new(new_producer_id()))?,
+                    None => shard.room().map(|()| Transaction::new(new_producer_id()))?,
                 };
-                let now = turn.now();
+                let now = shard.now();
                 let to_do = next.initialise(timeout_ms, expected, new_producer_id, now.date_ms)?;
-                Ok((turn, now, next, to_do))
+                Ok((shard, now, next, to_do))
             });
             match prepared {
                 Err(code) => reply(Err(code)),
-                Ok((turn, now, next, Initialised::Ready)) => {
+                Ok((shard, now, next, Initialised::Ready)) => {
                     let producer = next.producer();
-                    turn.write(
+                    shard.write(
                         &own,
                         next,
                         now,
@@ -172,59 +172,59 @@ impl Transactions {
                         },
                     );
                 }
-                Ok((turn, _, next, Initialised::Aborting)) => {
+                Ok((shard, _, next, Initialised::Aborting)) => {
                     let id = own.clone();
                     let reply = Box::new(move |ended: Result<Producer, Code>| match ended {
                         Ok(_) => all.initialise(&id, timeout_ms, expected, reply),
                         Err(code) => reply(Err(code)),
                     });
-                    decide(turn, &own, next, reply);
+                    decide(shard, &own, next, reply);
                 }
             }
         });
     }
 
     /// Lets a producer work in its transaction. `version` is the client's version of transactions. If it is given, the partitions first become
-    /// part of the transaction, and a transaction begins if none is open. Without it, `then` can check whether they are part of it.
+    /// part of the transaction, and a transaction begins if none is open. Without it, `callback` can check whether they are part of it.
     ///
-    /// The transaction does not end while `then` runs, so appends that `then` starts are before the marker. `then` must not wait.
+    /// The transaction does not end while `callback` runs, so appends that `callback` starts are before the marker. `callback` must not wait.
     pub(crate) fn enter(
         self: &Arc<Transactions>,
         id: &str,
         producer: Producer,
         partitions: Partitions,
         version: Option<i16>,
-        then: impl FnOnce(Result<&Transaction, Code>) + Send + 'static,
+        callback: impl FnOnce(Result<&Transaction, Code>) + Send + 'static,
     ) {
         if id.is_empty() {
-            return then(Err(Code::InvalidRequest));
+            return callback(Err(Code::InvalidRequest));
         }
         let own = id.to_owned();
-        self.at(id, false, move |turn| {
-            let turn = match turn {
-                Ok(turn) => turn,
-                Err(code) => return then(Err(code)),
+        self.at(id, false, move |shard| {
+            let shard = match shard {
+                Ok(shard) => shard,
+                Err(code) => return callback(Err(code)),
             };
-            let transaction = match checked(turn.state, &own, producer) {
+            let transaction = match checked(shard.state, &own, producer) {
                 Ok(transaction) => transaction,
-                Err(code) => return then(Err(code)),
+                Err(code) => return callback(Err(code)),
             };
-            let version = version.filter(|_| !turn.state.has_on_disk(&own, &partitions));
-            let Some(version) = version else { return then(Ok(transaction)) };
-            let (mut next, now) = (transaction.clone(), turn.now());
+            let version = version.filter(|_| !shard.state.has_on_disk(&own, &partitions));
+            let Some(version) = version else { return callback(Ok(transaction)) };
+            let (mut next, now) = (transaction.clone(), shard.now());
             next.add(&partitions, version, now.date_ms);
             let id = own.clone();
-            turn.write(
+            shard.write(
                 &own,
                 next,
                 now,
                 |_, _| {},
-                move |turn, written| {
+                move |shard, written| {
                     // The transaction may have ended meanwhile.
-                    then(written.and_then(|()| checked(turn.state, &id, producer)));
+                    callback(written.and_then(|()| checked(shard.state, &id, producer)));
                 },
             );
-            turn.expect_late(now.steady_ms);
+            shard.schedule_timeout(now.steady_ms);
         });
     }
 
@@ -242,18 +242,18 @@ impl Transactions {
             return reply(Err(Code::InvalidRequest));
         }
         let own = id.to_owned();
-        self.at(id, false, move |turn| {
-            let ended = turn.and_then(|turn| {
-                let known = turn.state.get(&own);
+        self.at(id, false, move |shard| {
+            let ended = shard.and_then(|shard| {
+                let known = shard.state.get(&own);
                 let mut next = known.ok_or(Code::InvalidProducerIdMapping)?.clone();
-                let now_ms = turn.context.now_ms();
+                let now_ms = shard.context.now_ms();
                 let ended = next.end(producer, is_commit, version, new_producer_id, now_ms)?;
-                Ok((turn, next, ended))
+                Ok((shard, next, ended))
             });
             match ended {
                 Err(code) => reply(Err(code)),
                 Ok((_, next, Ended::Repeated)) => reply(Ok(next.producer())),
-                Ok((turn, next, Ended::Prepared)) => decide(turn, &own, next, reply),
+                Ok((shard, next, Ended::Prepared)) => decide(shard, &own, next, reply),
             }
         });
     }
@@ -262,42 +262,42 @@ impl Transactions {
     pub(crate) fn find(
         self: &Arc<Transactions>,
         id: &str,
-        then: impl FnOnce(Result<Transaction, Code>) + Send + 'static,
+        callback: impl FnOnce(Result<Transaction, Code>) + Send + 'static,
     ) {
         if id.is_empty() {
-            return then(Err(Code::InvalidRequest));
+            return callback(Err(Code::InvalidRequest));
         }
         let own = id.to_owned();
-        self.at(id, false, move |turn| {
-            let found = match turn {
-                Ok(turn) => Ok(turn.state.get(&own).cloned()),
+        self.at(id, false, move |shard| {
+            let found = match shard {
+                Ok(shard) => Ok(shard.state.get(&own).cloned()),
                 Err(Code::InvalidProducerIdMapping) => Ok(None),
                 Err(code) => Err(code),
             };
-            then(found.and_then(|found| found.ok_or(Code::TransactionalIdNotFound)));
+            callback(found.and_then(|found| found.ok_or(Code::TransactionalIdNotFound)));
         });
     }
 
-    /// Calls `look` for all transactional ids, and `done` with the results. This takes long, so another thread begins it.
+    /// Calls `select` for all transactional ids, and `done` with the results. This takes long, so another thread begins it.
     pub(crate) fn all<T: Send + 'static>(
         &self,
-        look: impl Fn(&str, &Transaction) -> Option<T> + Send + Sync + 'static,
+        select: impl Fn(&str, &Transaction) -> Option<T> + Send + Sync + 'static,
         done: impl FnOnce(Result<Vec<T>, Code>) + Send + 'static,
     ) {
-        let (logs, look) = (self.logs(), Arc::new(look));
+        let (logs, select) = (self.logs(), Arc::new(select));
         self.context.jobs.run(move || {
             let logs: Vec<_> = logs.iter().filter(|log| log.is_here()).collect();
             let gather = Gather::new(logs.len(), move |found: Vec<Result<Vec<T>, Code>>| {
                 let found = found.into_iter().collect::<Result<Vec<Vec<T>>, Code>>();
                 done(found.map(|found| found.into_iter().flatten().collect()));
             });
-            for (place, log) in logs.iter().enumerate() {
-                let (gather, look) = (Arc::clone(&gather), Arc::clone(&look));
+            for (target, log) in logs.iter().enumerate() {
+                let (gather, select) = (Arc::clone(&gather), Arc::clone(&select));
                 let this = Arc::clone(log);
-                log.run(move |turn| match this.is_here() {
-                    true => gather.set(place, turn.map(|turn| turn.state.find(&*look))),
+                log.run(move |shard| match this.is_here() {
+                    true => gather.set(target, shard.map(|shard| shard.state.find(&*select))),
                     // The next coordinator has its ids.
-                    false => gather.set(place, Ok(Vec::new())),
+                    false => gather.set(target, Ok(Vec::new())),
                 });
             }
         });
@@ -305,7 +305,11 @@ impl Transactions {
 }
 
 /// Returns the transaction of a producer, if the producer may work in it or begin it.
-fn checked<'k>(known: &'k Known, id: &str, producer: Producer) -> Result<&'k Transaction, Code> {
+fn checked<'k>(
+    known: &'k TransactionShard,
+    id: &str,
+    producer: Producer,
+) -> Result<&'k Transaction, Code> {
     let transaction = known.get(id).ok_or(Code::InvalidProducerIdMapping)?;
     transaction.check(producer)?;
     Ok(transaction)

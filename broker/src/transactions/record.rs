@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::transaction::{State, Transaction};
+use super::transaction::{Transaction, TransactionState};
 use crate::coordinator::{self, numbered, write_key, write_value};
 use bytes::Bytes;
 use loglane_protocol::StrBytes;
@@ -19,18 +19,18 @@ pub(super) fn key(id: &str) -> Bytes {
 }
 
 pub(super) fn value(transaction: &Transaction) -> Bytes {
-    let partitions = transaction.partitions.iter().map(|(topic, numbers)| PartitionsSchema {
+    let partitions = transaction.partitions.iter().map(|(topic, indexes)| PartitionsSchema {
         topic: StrBytes::from_string(topic.clone()),
-        partition_ids: numbers.iter().copied().collect(),
+        partition_ids: indexes.iter().copied().collect(),
     });
-    let is_empty = transaction.state == State::Empty;
+    let is_empty = transaction.state == TransactionState::Empty;
     let value = TransactionLogValue::default()
         .with_producer_id(transaction.producer_id)
         .with_previous_producer_id(transaction.previous_producer_id)
         .with_next_producer_id(transaction.next_producer_id)
         .with_producer_epoch(transaction.epoch)
         .with_transaction_timeout_ms(transaction.timeout_ms)
-        .with_transaction_status(transaction.state.number())
+        .with_transaction_status(transaction.state.code())
         .with_transaction_partitions((!is_empty).then(|| partitions.collect()))
         .with_transaction_last_update_timestamp_ms(transaction.updated_ms)
         .with_transaction_start_timestamp_ms(transaction.start_ms)
@@ -56,7 +56,7 @@ pub(super) fn read_value(bytes: &[u8]) -> Option<Transaction> {
         next_producer_id: value.next_producer_id,
         epoch: value.producer_epoch,
         timeout_ms: value.transaction_timeout_ms,
-        state: State::from_number(value.transaction_status)?,
+        state: TransactionState::from_code(value.transaction_status)?,
         partitions: partitions.collect(),
         start_ms: value.transaction_start_timestamp_ms,
         updated_ms: value.transaction_last_update_timestamp_ms,
@@ -79,7 +79,7 @@ mod tests {
             epoch: 3,
             last_epoch: NO_EPOCH,
             timeout_ms: 60_000,
-            state: State::PrepareCommit,
+            state: TransactionState::PrepareCommit,
             partitions: Partitions::from([("ab".to_owned(), BTreeSet::from([1, 200]))]),
             start_ms: 1000,
             updated_ms: 2000,
@@ -136,7 +136,7 @@ mod tests {
         let read = read_value(&bytes.concat()).unwrap();
         let expected = Transaction {
             previous_producer_id: NO_ID,
-            state: State::Ongoing,
+            state: TransactionState::Ongoing,
             version: 0,
             ..sample()
         };

@@ -28,7 +28,7 @@ const EXHAUSTED: i16 = i16::MAX - 1;
 pub(crate) type Partitions = BTreeMap<String, BTreeSet<i32>>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum State {
+pub(crate) enum TransactionState {
     Empty,
     Ongoing,
     PrepareCommit,
@@ -49,7 +49,7 @@ pub(crate) struct Transaction {
     /// The epoch before, if its producer may ask once more for this one.
     pub(super) last_epoch: i16,
     pub(crate) timeout_ms: i32,
-    pub(crate) state: State,
+    pub(crate) state: TransactionState,
     pub(crate) partitions: Partitions,
     /// When the transaction began; −1 if there is none.
     pub(crate) start_ms: i64,
@@ -82,45 +82,45 @@ pub(super) enum Ended {
     Repeated,
 }
 
-impl State {
-    const ALL: [State; 6] = [
-        State::Empty,
-        State::Ongoing,
-        State::PrepareCommit,
-        State::PrepareAbort,
-        State::CompleteCommit,
-        State::CompleteAbort,
+impl TransactionState {
+    const ALL: [TransactionState; 6] = [
+        TransactionState::Empty,
+        TransactionState::Ongoing,
+        TransactionState::PrepareCommit,
+        TransactionState::PrepareAbort,
+        TransactionState::CompleteCommit,
+        TransactionState::CompleteAbort,
     ];
 
     /// As Kafka's log has it.
-    pub(super) fn number(self) -> i8 {
+    pub(super) fn code(self) -> i8 {
         self as i8
     }
 
-    pub(super) fn from_number(number: i8) -> Option<State> {
-        State::ALL.into_iter().find(|state| state.number() == number)
+    pub(super) fn from_code(code: i8) -> Option<TransactionState> {
+        TransactionState::ALL.into_iter().find(|state| state.code() == code)
     }
 
     /// As Kafka's tools show it.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            State::Empty => "Empty",
-            State::Ongoing => "Ongoing",
-            State::PrepareCommit => "PrepareCommit",
-            State::PrepareAbort => "PrepareAbort",
-            State::CompleteCommit => "CompleteCommit",
-            State::CompleteAbort => "CompleteAbort",
+            TransactionState::Empty => "Empty",
+            TransactionState::Ongoing => "Ongoing",
+            TransactionState::PrepareCommit => "PrepareCommit",
+            TransactionState::PrepareAbort => "PrepareAbort",
+            TransactionState::CompleteCommit => "CompleteCommit",
+            TransactionState::CompleteAbort => "CompleteAbort",
         }
     }
 
     /// True for names that Kafka knows, of which two never get into the log.
     pub(crate) fn is_known(name: &str) -> bool {
         ["Dead", "PrepareEpochFence"].contains(&name)
-            || State::ALL.iter().any(|state| state.name() == name)
+            || TransactionState::ALL.iter().any(|state| state.name() == name)
     }
 
     fn is_prepared(self) -> bool {
-        matches!(self, State::PrepareCommit | State::PrepareAbort)
+        matches!(self, TransactionState::PrepareCommit | TransactionState::PrepareAbort)
     }
 }
 
@@ -134,7 +134,7 @@ impl Transaction {
             epoch: NO_EPOCH,
             last_epoch: NO_EPOCH,
             timeout_ms: 0,
-            state: State::Empty,
+            state: TransactionState::Empty,
             partitions: Partitions::new(),
             start_ms: -1,
             updated_ms: 0,
@@ -153,13 +153,18 @@ impl Transaction {
 
     /// How long its open transaction may take. `None` if none is open, or one that another system decides on, for which Kafka has a sign.
     pub(super) fn limit_ms(&self) -> Option<i64> {
-        let is_limited = self.state == State::Ongoing && self.timeout_ms != i32::MAX;
+        let is_limited = self.state == TransactionState::Ongoing && self.timeout_ms != i32::MAX;
         is_limited.then(|| self.timeout_ms.max(0).into())
     }
 
     /// Whether it may be forgotten when nobody uses it.
     pub(super) fn may_expire(&self) -> bool {
-        matches!(self.state, State::Empty | State::CompleteCommit | State::CompleteAbort)
+        matches!(
+            self.state,
+            TransactionState::Empty
+                | TransactionState::CompleteCommit
+                | TransactionState::CompleteAbort
+        )
     }
 
     /// A new instance begins; all before it are fenced. `expected` is what a producer says that goes on after an error.
@@ -179,8 +184,10 @@ impl Transaction {
             return Err(Code::ProducerFenced);
         }
         match self.state {
-            State::PrepareCommit | State::PrepareAbort => return Err(Code::ConcurrentTransactions),
-            State::Ongoing => {
+            TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
+                return Err(Code::ConcurrentTransactions);
+            }
+            TransactionState::Ongoing => {
                 self.abort(new_id, now_ms);
                 return Ok(Initialised::Aborting);
             }
@@ -204,7 +211,7 @@ impl Transaction {
             }
         }
         self.previous_producer_id = before.id;
-        self.state = State::Empty;
+        self.state = TransactionState::Empty;
         self.timeout_ms = timeout_ms;
         self.partitions.clear();
         (self.start_ms, self.updated_ms) = (-1, now_ms);
@@ -231,7 +238,7 @@ impl Transaction {
 
     /// Whether all of these are.
     pub(crate) fn has_all(&self, partitions: &Partitions) -> bool {
-        self.state == State::Ongoing
+        self.state == TransactionState::Ongoing
             && partitions.iter().all(|(topic, partitions)| {
                 self.partitions.get(topic).is_some_and(|known| partitions.is_subset(known))
             })
@@ -239,13 +246,13 @@ impl Transaction {
 
     /// Adds partitions, which begins a transaction if none is open. Its producer was checked.
     pub(super) fn add(&mut self, partitions: &Partitions, version: i16, now_ms: i64) {
-        if self.state != State::Ongoing {
+        if self.state != TransactionState::Ongoing {
             self.start_ms = now_ms;
         }
         for (topic, partitions) in partitions {
             self.partitions.entry(topic.clone()).or_default().extend(partitions);
         }
-        self.state = State::Ongoing;
+        self.state = TransactionState::Ongoing;
         (self.version, self.updated_ms) = (version, now_ms);
         self.previous_producer_id = self.producer_id;
     }
@@ -271,20 +278,24 @@ impl Transaction {
             }
         };
         let is_same = match self.state {
-            State::PrepareCommit | State::CompleteCommit => is_commit,
-            State::PrepareAbort | State::CompleteAbort => !is_commit,
-            State::Ongoing | State::Empty => false,
+            TransactionState::PrepareCommit | TransactionState::CompleteCommit => is_commit,
+            TransactionState::PrepareAbort | TransactionState::CompleteAbort => !is_commit,
+            TransactionState::Ongoing | TransactionState::Empty => false,
         };
         match self.state {
-            State::Ongoing => self.prepare(is_commit, version, new_id, now_ms),
-            State::PrepareCommit | State::PrepareAbort if is_same => {
+            TransactionState::Ongoing => self.prepare(is_commit, version, new_id, now_ms),
+            TransactionState::PrepareCommit | TransactionState::PrepareAbort if is_same => {
                 return Err(Code::ConcurrentTransactions);
             }
-            State::CompleteCommit | State::CompleteAbort if is_same && is_repeated => {
+            TransactionState::CompleteCommit | TransactionState::CompleteAbort
+                if is_same && is_repeated =>
+            {
                 return Ok(Ended::Repeated);
             }
             // A client that is not sure whether a record has arrived aborts, to get a new epoch.
-            State::Empty | State::CompleteCommit | State::CompleteAbort
+            TransactionState::Empty
+            | TransactionState::CompleteCommit
+            | TransactionState::CompleteAbort
                 if version >= EPOCH_FOR_EACH && !is_repeated && !is_commit =>
             {
                 self.start_ms = now_ms;
@@ -306,9 +317,9 @@ impl Transaction {
             return Err(Code::InvalidProducerIdMapping);
         }
         let is_valid = match self.state {
-            State::Ongoing | State::Empty => is_current,
-            State::PrepareCommit | State::PrepareAbort => has_new_epoch,
-            State::CompleteCommit | State::CompleteAbort => {
+            TransactionState::Ongoing | TransactionState::Empty => is_current,
+            TransactionState::PrepareCommit | TransactionState::PrepareAbort => has_new_epoch,
+            TransactionState::CompleteCommit | TransactionState::CompleteAbort => {
                 has_new_epoch || has_new_id || is_current
             }
         };
@@ -329,7 +340,11 @@ impl Transaction {
             self.last_epoch = self.epoch;
             self.epoch = self.epoch.saturating_add(1);
         }
-        self.state = if is_commit { State::PrepareCommit } else { State::PrepareAbort };
+        self.state = if is_commit {
+            TransactionState::PrepareCommit
+        } else {
+            TransactionState::PrepareAbort
+        };
         (self.version, self.updated_ms) = (version, now_ms);
         self.previous_producer_id = self.producer_id;
     }
@@ -337,8 +352,8 @@ impl Transaction {
     /// All partitions know how the transaction ended.
     pub(super) fn complete(&mut self, now_ms: i64) {
         self.state = match self.state {
-            State::PrepareCommit => State::CompleteCommit,
-            _ => State::CompleteAbort,
+            TransactionState::PrepareCommit => TransactionState::CompleteCommit,
+            _ => TransactionState::CompleteAbort,
         };
         self.previous_producer_id = self.producer_id;
         if self.next_producer_id != NO_ID {
@@ -424,7 +439,10 @@ mod tests {
         let (mut transaction, old) = (started(), Producer { id: 5, epoch: 0 });
         transaction.add(&some(), 2, 10);
         let first = transaction.initialise(1000, None, new_id, 11);
-        assert_eq!((first, transaction.state), (Ok(Initialised::Aborting), State::PrepareAbort));
+        assert_eq!(
+            (first, transaction.state),
+            (Ok(Initialised::Aborting), TransactionState::PrepareAbort)
+        );
         let early = transaction.initialise(1000, None, new_id, 12);
         assert_eq!(early, Err(Code::ConcurrentTransactions));
         transaction.complete(13);

@@ -31,9 +31,9 @@ pub(super) fn handle(
         answer.send(&OffsetCommitResponse::default().with_topics(topics));
         return Ok(());
     }
-    broker.groups.run(&request.group_id.clone(), move |turn| {
+    broker.groups.run(&request.group_id.clone(), move |shard| {
         let version = answer.version();
-        let checked = turn.and_then(|turn| {
+        let checked = shard.and_then(|shard| {
             let by = Committer {
                 member_id: &request.member_id,
                 instance: request.group_instance_id.as_ref(),
@@ -45,14 +45,14 @@ pub(super) fn handle(
                 true => Code::GroupIdNotFound,
                 false => Code::IllegalGeneration,
             };
-            let stale = may_commit(turn, &request.group_id, &by, &mut offsets, missing)?;
-            Ok((turn, stale))
+            let stale = may_commit(shard, &request.group_id, &by, &mut offsets, missing)?;
+            Ok((shard, stale))
         });
         match checked {
-            Ok((turn, stale)) => {
+            Ok((shard, stale)) => {
                 mark(&mut topics, &stale);
                 let done = move |result| respond(answer, topics, result);
-                turn.commit(&request.group_id, offsets, done);
+                shard.commit(&request.group_id, offsets, done);
             }
             Err(code) => respond(answer, topics, Err(code)),
         }

@@ -48,10 +48,10 @@ pub(super) fn handle(
             .with_partitions(partitions)
     });
     let topics = topics.collect();
-    broker.groups.run(&request.group_id.clone(), move |turn| {
+    broker.groups.run(&request.group_id.clone(), move |shard| {
         let done = move |needed| respond(answer, topics, needed);
-        match turn {
-            Ok(turn) => turn.delete_offsets(&request.group_id, offsets, done),
+        match shard {
+            Ok(shard) => shard.delete_offsets(&request.group_id, offsets, done),
             Err(code) => done(Err(code)),
         }
     });

@@ -4,7 +4,7 @@
 
 use super::{Arc, Broker, Request, Responder, Unreadable, WITH_IDS};
 use crate::gather::Gather;
-use crate::groups::{Found, Turn};
+use crate::groups::{OffsetLookup, ShardContext};
 use crate::security::{Access, Operation};
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
@@ -34,16 +34,16 @@ pub(super) fn handle(
     for (place, group) in groups.into_iter().enumerate() {
         let (broker_, fetched) = (Arc::clone(broker), Arc::clone(&fetched));
         let access = access.clone();
-        broker.groups.run(&group.group_id.clone(), move |turn| {
+        broker.groups.run(&group.group_id.clone(), move |shard| {
             let may_know = access.group(Operation::Describe, &group.group_id);
-            let topics = may_know.and(turn).and_then(|turn| {
-                may_fetch(turn, &group)?;
+            let topics = may_know.and(shard).and_then(|shard| {
+                may_fetch(shard, &group)?;
                 Ok(match &group.topics {
                     Some(topics) => {
-                        let one = |topic| one(&broker_, &access, turn, &group, topic, is_stable);
+                        let one = |topic| one(&broker_, &access, shard, &group, topic, is_stable);
                         topics.iter().map(one).collect()
                     }
-                    None => all(&broker_, &access, turn, &group, is_stable),
+                    None => all(&broker_, &access, shard, &group, is_stable),
                 })
             });
             let response =
@@ -61,12 +61,12 @@ pub(super) fn handle(
 }
 
 /// Members of groups of the consumer protocol say who they are. Others need not.
-fn may_fetch(turn: &mut Turn<'_>, group: &OffsetFetchRequestGroup) -> Result<(), Code> {
+fn may_fetch(shard: &mut ShardContext<'_>, group: &OffsetFetchRequestGroup) -> Result<(), Code> {
     match &group.member_id {
         None if group.member_epoch < 0 => Ok(()),
         member => {
             let member = member.clone().unwrap_or_default();
-            turn.check_fetch(&group.group_id, &member, group.member_epoch)
+            shard.check_fetch(&group.group_id, &member, group.member_epoch)
         }
     }
 }
@@ -90,7 +90,7 @@ fn groups_of(request: OffsetFetchRequest, version: i16) -> Vec<OffsetFetchReques
 fn one(
     broker: &Broker,
     access: &Access,
-    turn: &Turn<'_>,
+    shard: &ShardContext<'_>,
     group: &OffsetFetchRequestGroup,
     topic: &OffsetFetchRequestTopics,
     is_stable: bool,
@@ -101,16 +101,16 @@ fn one(
     let may_know = access.topic(Operation::Describe, &name);
     let partitions = topic.partition_indexes.iter().map(|number| {
         // What was committed for an earlier topic of this name is none of this one's.
-        let is_of_another = |found: &Found<'_>| match found {
-            Found::Offset(offset) => {
+        let is_of_another = |found: &OffsetLookup<'_>| match found {
+            OffsetLookup::Offset(offset) => {
                 by_id && !offset.topic_id.is_nil() && offset.topic_id != topic.topic_id
             }
             _ => false,
         };
-        match turn.offset(&group.group_id, &name, *number, is_stable) {
+        match shard.offset(&group.group_id, &name, *number, is_stable) {
             _ if name.is_empty() => partition(*number, Err(Code::UnknownTopicId)),
             _ if let Err(code) = may_know => partition(*number, Err(code)),
-            found if is_of_another(&found) => partition(*number, Ok(Found::Nothing)),
+            found if is_of_another(&found) => partition(*number, Ok(OffsetLookup::Nothing)),
             found => partition(*number, Ok(found)),
         }
     });
@@ -124,11 +124,11 @@ fn one(
 fn all(
     broker: &Broker,
     access: &Access,
-    turn: &Turn<'_>,
+    shard: &ShardContext<'_>,
     group: &OffsetFetchRequestGroup,
     is_stable: bool,
 ) -> Vec<OffsetFetchResponseTopics> {
-    let offsets = turn.all_offsets(&group.group_id, is_stable).into_iter();
+    let offsets = shard.all_offsets(&group.group_id, is_stable).into_iter();
     let may_know = |name: &str| access.topic(Operation::Describe, name).is_ok();
     let offsets = offsets.filter(|(name, found)| !found.is_empty() && may_know(name));
     let topics = offsets.map(|(name, found)| {
@@ -142,19 +142,19 @@ fn all(
     topics.collect()
 }
 
-fn partition(number: i32, found: Result<Found<'_>, Code>) -> OffsetFetchResponsePartitions {
+fn partition(number: i32, found: Result<OffsetLookup<'_>, Code>) -> OffsetFetchResponsePartitions {
     let response = OffsetFetchResponsePartitions::default()
         .with_partition_index(number)
         .with_committed_offset(-1)
         .with_committed_leader_epoch(-1)
         .with_metadata(Some(StrBytes::new()));
     match found {
-        Ok(Found::Nothing) => response,
-        Ok(Found::Offset(offset)) => response
+        Ok(OffsetLookup::Nothing) => response,
+        Ok(OffsetLookup::Offset(offset)) => response
             .with_committed_offset(offset.offset)
             .with_committed_leader_epoch(offset.leader_epoch)
             .with_metadata(Some(offset.metadata.clone())),
-        Ok(Found::Unstable) => response.with_error_code(Code::UnstableOffsetCommit.code()),
+        Ok(OffsetLookup::Unstable) => response.with_error_code(Code::UnstableOffsetCommit.code()),
         Err(code) => response.with_error_code(code.code()),
     }
 }

@@ -9,7 +9,7 @@ mod transactional;
 
 use super::{Api, Request, Unreadable};
 use crate::broker::Broker;
-use crate::groups::{Committed, Committer, NewOffset, Stale, Turn};
+use crate::groups::{Committed, Committer, NewOffset, ShardContext, Stale};
 use crate::net::Responder;
 use crate::topics::Topic;
 use loglane_protocol::ResponseError as Code;
@@ -64,17 +64,17 @@ fn new_offset(
 /// Checks whether a client may commit. Takes out the offsets that it may not commit any more, or not yet. `missing` is the code for a group
 /// that does not exist.
 fn may_commit(
-    turn: &mut Turn<'_>,
+    shard: &mut ShardContext<'_>,
     group: &StrBytes,
     by: &Committer<'_>,
     offsets: &mut Vec<NewOffset>,
     missing: Code,
 ) -> Result<Stale, Code> {
-    turn.check_commit(group, by).map_err(|code| match code {
+    shard.check_commit(group, by).map_err(|code| match code {
         Code::GroupIdNotFound => missing,
         code => code,
     })?;
-    Ok(turn.take_stale(group, by, offsets))
+    Ok(shard.take_stale(group, by, offsets))
 }
 
 /// A topic that was found, if it has this partition.

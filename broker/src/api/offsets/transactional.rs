@@ -41,8 +41,8 @@ pub(super) fn handle(
         return Ok(());
     }
     let this = Arc::clone(broker);
-    broker.groups.run(&request.group_id.clone(), move |turn| {
-        let checked = turn.and_then(|turn| {
+    broker.groups.run(&request.group_id.clone(), move |shard| {
+        let checked = shard.and_then(|shard| {
             let by = Committer {
                 member_id: &request.member_id,
                 instance: request.group_instance_id.as_ref(),
@@ -51,16 +51,16 @@ pub(super) fn handle(
                 knows_epochs: true,
             };
             let (id, missing) = (&request.group_id, Code::IllegalGeneration);
-            let stale = may_commit(turn, id, &by, &mut offsets, missing)?;
-            Ok((turn, stale))
+            let stale = may_commit(shard, id, &by, &mut offsets, missing)?;
+            Ok((shard, stale))
         });
         match checked {
-            Ok((turn, stale)) => {
+            Ok((shard, stale)) => {
                 mark(&mut topics, &stale);
                 if offsets.is_empty() {
                     return respond(answer, topics, Ok(()));
                 }
-                let prepared = turn.prepare(&request.group_id, offsets);
+                let prepared = shard.prepare(&request.group_id, offsets);
                 // Transactions have a coordinator of their own, which may have to be waited for: not in this turn.
                 let outbox = Arc::clone(answer.outbox());
                 outbox.run(move || commit(&this, &request, prepared, topics, answer));

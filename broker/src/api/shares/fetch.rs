@@ -14,7 +14,7 @@ use crate::fields::put_varint;
 use crate::net::{Responder, Response};
 use crate::runtime;
 use crate::security::Direction;
-use crate::shares::{Queue, Supply, Taken, Waiter, Wish};
+use crate::shares::{AcquireLimits, Acquired, Availability, SharePartition, Waiter};
 use crate::sync::Mutex;
 use bytes::{BufMut, BytesMut};
 use loglane::{Lease, Offset, Partition, Uuid};
@@ -39,10 +39,10 @@ struct Fetch {
     client: Arc<Client>,
     client_id: StrBytes,
     answer: Responder,
-    wish: Wish,
+    wish: AcquireLimits,
     bytes_min: u64,
     until: Instant,
-    queues: Vec<(Place, Arc<Queue>)>,
+    queues: Vec<(Place, Arc<SharePartition>)>,
     found: BTreeMap<Uuid, BTreeMap<i32, Found>>,
 }
 
@@ -105,7 +105,7 @@ pub(super) fn handle(
         client: from.client,
         client_id: from.client_id.unwrap_or_default(),
         answer,
-        wish: Wish {
+        wish: AcquireLimits {
             records,
             bytes,
             range_records: if request.batch_size > 0 {
@@ -150,7 +150,7 @@ impl Fetch {
             match self.sender.queue(*place) {
                 Ok(queue) => self.queues.push((*place, queue)),
                 Err(code) => {
-                    has_news |= !self.sender.session.has_told(*place, code);
+                    has_news |= !self.sender.session.was_reported(*place, code);
                     self.of(*place).code = code.code();
                 }
             }
@@ -166,12 +166,12 @@ impl Fetch {
 
     /// Notes that a queue has failed. The next request loads it anew, so this one does not wait long.
     fn lose_queue(&mut self, place: Place, code: Code) {
-        let is_news = !self.sender.session.has_told(place, code);
+        let is_news = !self.sender.session.was_reported(place, code);
         let left = if is_news { Duration::ZERO } else { LOOK_EVERY };
         self.until = self.until.min(runtime::now() + left);
         self.of(place).code = code.code();
         for (_, queue) in self.queues.extract_if(.., |(other, _)| *other == place) {
-            queue.go_on();
+            queue.poll();
         }
     }
 
@@ -200,8 +200,8 @@ impl Fetch {
             if is_over || wish.records <= 0 || wish.bytes == 0 {
                 break;
             }
-            match queue.take(&self.sender.session.worker, wish) {
-                Ok(Taken::Records(lease, locked)) => {
+            match queue.acquire(&self.sender.session.member_id, wish) {
+                Ok(Acquired::Records(lease, locked)) => {
                     wish.records -= locked
                         .iter()
                         .map(|one| one.last_offset - one.first_offset + 1)
@@ -210,8 +210,8 @@ impl Fetch {
                     let found = self.of(place);
                     (found.lease, found.locked) = (Some(lease), locked);
                 }
-                Ok(Taken::Nothing) => {}
-                Ok(Taken::OnDisk) => {
+                Ok(Acquired::Nothing) => {}
+                Ok(Acquired::OnDisk) => {
                     is_on_disk = true;
                     break;
                 }
@@ -233,13 +233,13 @@ impl Fetch {
     fn too_few(&mut self) -> Option<Few> {
         let (mut few, mut total) = (Few::new(), 0);
         for (place, queue) in self.queues.clone() {
-            match queue.supply(self.bytes_min) {
-                Ok(Supply::Nothing) => {}
-                Ok(Supply::Few(from, bytes)) => {
+            match queue.availability(self.bytes_min) {
+                Ok(Availability::Nothing) => {}
+                Ok(Availability::Few(from, bytes)) => {
                     total += bytes;
                     few.insert(place, from);
                 }
-                Ok(Supply::Enough) => return None,
+                Ok(Availability::Enough) => return None,
                 Err(code) => self.lose_queue(place, code),
             }
         }
@@ -254,7 +254,7 @@ impl Fetch {
         let waiter: Arc<dyn Waiter> = Arc::new(Mutex::new(Some(self)));
         for (place, queue) in &queues {
             match few.contains_key(place) {
-                true => queue.go_on(),
+                true => queue.poll(),
                 false => queue.wait(Arc::downgrade(&waiter)),
             }
         }
@@ -274,8 +274,8 @@ impl Fetch {
     }
 
     fn send(self) {
-        self.queues.iter().for_each(|(_, queue)| queue.go_on());
-        self.sender.session.set_told(self.found.iter().flat_map(|(topic, partitions)| {
+        self.queues.iter().for_each(|(_, queue)| queue.poll());
+        self.sender.session.set_reported(self.found.iter().flat_map(|(topic, partitions)| {
             partitions.iter().map(|(number, found)| ((*topic, *number), found.code))
         }));
         let bytes = self.all().flat_map(|found| &found.lease).map(Lease::bytes).sum();

@@ -21,7 +21,7 @@ use crate::gather::Gather;
 use crate::groups::Refusal;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
-use crate::shares::Call;
+use crate::shares::PersisterCall;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::share_group_describe_response::DescribedGroup;
 use loglane_protocol::messages::{
@@ -56,17 +56,17 @@ pub(super) const APIS: &[Api] = &[
 /// The longest id of a group or a member that fits into the key of a record.
 const ID_BYTES_MAX: usize = i16::MAX as usize;
 
-const fn of_brokers<C: Call>(key: ApiKey) -> Api {
+const fn of_brokers<C: PersisterCall>(key: ApiKey) -> Api {
     Api::new::<C>(key, |broker, request, answer| {
         let allowed = request.access(broker).cluster(Operation::ClusterAction);
-        let orders = request.read::<C>()?.orders();
+        let entries = request.read::<C>()?.entries();
         let gather =
-            Gather::new(orders.len(), move |told: Vec<_>| answer.send(&C::response(&told)));
-        for (place, (key, given)) in orders.into_iter().enumerate() {
+            Gather::new(entries.len(), move |told: Vec<_>| answer.send(&C::response(&told)));
+        for (place, (key, given)) in entries.into_iter().enumerate() {
             let (gather, named) = (Arc::clone(&gather), key.clone());
             let then = move |told| gather.set(place, (named, told));
             match allowed.and(is_id(&key.group).then_some(()).ok_or(Code::InvalidRequest)) {
-                Ok(()) => broker.shares.states.here(key, C::ORDER, given, Box::new(then)),
+                Ok(()) => broker.shares.persister.here(key, C::API, given, Box::new(then)),
                 Err(code) => then(Err(code)),
             }
         }
@@ -123,9 +123,9 @@ fn heartbeat(broker: &Arc<Broker>, from: Request, answer: Responder) -> Result<(
         .with_client_id(from.client_id.unwrap_or_default().to_string().into())
         // Kafka's tools show this, and Java writes addresses so.
         .with_client_host(format!("/{}", from.client.host).into());
-    let states = Arc::clone(&broker.shares.states);
-    broker.groups.run(&request.group_id.clone(), move |turn| match turn {
-        Ok(turn) => turn.share_heartbeat(&states, &request, profile, respond),
+    let states = Arc::clone(&broker.shares.persister);
+    broker.groups.run(&request.group_id.clone(), move |shard| match shard {
+        Ok(shard) => shard.share_heartbeat(&states, &request, profile, respond),
         Err(code) => respond(Err(code.into())),
     });
     Ok(())
@@ -158,9 +158,9 @@ fn describe(broker: &Arc<Broker>, from: Request, answer: Responder) -> Result<()
     for (place, id) in request.group_ids.into_iter().enumerate() {
         let (gather, access) = (Arc::clone(&gather), from.access(broker));
         let allowed = may(broker, &access, Operation::Describe, &id);
-        broker.groups.run(&id.clone(), move |turn| {
+        broker.groups.run(&id.clone(), move |shard| {
             let found = allowed.and_then(|()| {
-                let group = turn?.describe_share(&id)?;
+                let group = shard?.describe_share(&id)?;
                 let mut topics =
                     group.members.iter().flat_map(|member| &member.subscribed_topic_names);
                 topics.try_for_each(|name| access.topic(Operation::Describe, name))?;

@@ -6,10 +6,10 @@ use super::{may, number, refused};
 use crate::api::{Request, Unreadable};
 use crate::broker::Broker;
 use crate::gather::Gather;
-use crate::groups::{Refusal, Turn};
+use crate::groups::{Refusal, ShardContext};
 use crate::net::Responder;
 use crate::security::{Access, Operation};
-use crate::shares::{Key, Order, Progress};
+use crate::shares::{PersisterApi, SharePartitionKey, ShareState};
 use crate::topics::{Topic, TopicKey};
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
@@ -48,10 +48,10 @@ pub(super) fn describe(
     for (place, asked) in request.groups.into_iter().enumerate() {
         let (groups, on, access, id) =
             (Arc::clone(&groups), Arc::clone(broker), from.access(broker), asked.group_id.clone());
-        broker.groups.run(&id.clone(), move |turn| {
+        broker.groups.run(&id.clone(), move |shard| {
             let group = DescribedGroup::default().with_group_id(id.clone());
             let wanted = match may(&on, &access, Operation::Describe, &id)
-                .and_then(|()| Ok(wanted(turn?, &access, asked)))
+                .and_then(|()| Ok(wanted(shard?, &access, asked)))
             {
                 Ok(wanted) => wanted,
                 Err(refusal) => return groups.set(place, refused!(group, refusal)),
@@ -81,13 +81,20 @@ pub(super) fn describe(
 }
 
 /// The partitions that a request names, or else all of the group that the client may know of.
-fn wanted(turn: &mut Turn<'_>, access: &Access, asked: AskedGroup) -> Vec<(TopicName, Vec<i32>)> {
+fn wanted(
+    shard: &mut ShardContext<'_>,
+    access: &Access,
+    asked: AskedGroup,
+) -> Vec<(TopicName, Vec<i32>)> {
     if let Some(topics) = asked.topics {
         return topics.into_iter().map(|topic| (topic.topic_name, topic.partitions)).collect();
     }
-    let all = turn.share_partitions(&asked.group_id).into_iter().filter_map(|(id, numbers)| {
-        let topic =
-            turn.context.topics.find_allowed(access, Operation::Describe, TopicKey::Id(id)).ok()?;
+    let all = shard.share_partitions(&asked.group_id).into_iter().filter_map(|(id, numbers)| {
+        let topic = shard
+            .context
+            .topics
+            .find_allowed(access, Operation::Describe, TopicKey::Id(id))
+            .ok()?;
         Some((topic.name.clone(), numbers.into_iter().collect()))
     });
     all.collect()
@@ -106,17 +113,24 @@ fn describe_one(
         Err(Code::UnknownTopicOrPartition) => return then(none),
         Err(code) => return then(none.with_error_code(code.code())),
     };
-    let (key, on) = (Key { group: group.clone(), topic: topic.id, number }, Arc::clone(broker));
-    broker.shares.states.ask(key, Order::Summary, Progress::default(), move |told| match told {
-        Ok(Progress { start, complete, leader_epoch, .. }) => {
-            end_of(&on, &topic, number, move |end| {
-                let lag = end
-                    .filter(|_| start >= 0 && complete >= 0)
-                    .map_or(-1, |end| (end - start).saturating_sub(complete.into()).max(0));
-                then(none.with_start_offset(start).with_leader_epoch(leader_epoch).with_lag(lag));
-            })
+    let (key, on) = (
+        SharePartitionKey { group: group.clone(), topic: topic.id, partition: number },
+        Arc::clone(broker),
+    );
+    broker.shares.persister.ask(key, PersisterApi::Summary, ShareState::default(), move |told| {
+        match told {
+            Ok(ShareState { start, complete, leader_epoch, .. }) => {
+                end_of(&on, &topic, number, move |end| {
+                    let lag = end
+                        .filter(|_| start >= 0 && complete >= 0)
+                        .map_or(-1, |end| (end - start).saturating_sub(complete.into()).max(0));
+                    then(
+                        none.with_start_offset(start).with_leader_epoch(leader_epoch).with_lag(lag),
+                    );
+                })
+            }
+            Err(code) => then(none.with_error_code(code.code())),
         }
-        Err(code) => then(none.with_error_code(code.code())),
     });
 }
 
@@ -163,11 +177,11 @@ pub(super) fn alter(
         let known = asked.partitions.iter().filter(|one| topic.has(one.partition_index));
         starts.extend(known.map(|one| (Arc::clone(topic), one.partition_index, one.start_offset)));
     }
-    let respond = move |reset: Result<Vec<(Key, _)>, Refusal>| {
+    let respond = move |reset: Result<Vec<(SharePartitionKey, _)>, Refusal>| {
         let response = kafka::AlterShareGroupOffsetsResponse::default();
         let codes: BTreeMap<_, _> = match reset {
             Ok(all) => {
-                all.iter().map(|(key, told)| ((key.topic, key.number), number(told))).collect()
+                all.iter().map(|(key, told)| ((key.topic, key.partition), number(told))).collect()
             }
             Err(refusal) => return answer.send(&refused!(response, refusal)),
         };
@@ -187,10 +201,10 @@ pub(super) fn alter(
         answer.send(&response.with_responses(topics.collect()));
     };
     let (allowed, states) =
-        (may(broker, &access, Operation::Read, &group_id), Arc::clone(&broker.shares.states));
-    broker.groups.run(&group_id.clone(), move |turn| {
-        match allowed.and(turn.map_err(Refusal::from)) {
-            Ok(turn) => turn.reset_share(&states, &group_id, &starts, respond),
+        (may(broker, &access, Operation::Read, &group_id), Arc::clone(&broker.shares.persister));
+    broker.groups.run(&group_id.clone(), move |shard| {
+        match allowed.and(shard.map_err(Refusal::from)) {
+            Ok(shard) => shard.reset_share(&states, &group_id, &starts, respond),
             Err(refusal) => respond(Err(refusal)),
         }
     });
@@ -225,11 +239,11 @@ pub(super) fn delete(
         answer.send(&response.with_responses(topics.collect()));
     };
     let (allowed, states) =
-        (may(broker, &access, Operation::Delete, &group_id), Arc::clone(&broker.shares.states));
-    broker.groups.run(&group_id.clone(), move |turn| {
-        match allowed.and(turn.map_err(Refusal::from)) {
-            Ok(turn) => {
-                turn.delete_share_offsets(&states, &group_id, |id, _| ids.contains(id), respond)
+        (may(broker, &access, Operation::Delete, &group_id), Arc::clone(&broker.shares.persister));
+    broker.groups.run(&group_id.clone(), move |shard| {
+        match allowed.and(shard.map_err(Refusal::from)) {
+            Ok(shard) => {
+                shard.delete_share_offsets(&states, &group_id, |id, _| ids.contains(id), respond)
             }
             Err(refusal) => respond(Err(refusal)),
         }

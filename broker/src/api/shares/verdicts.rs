@@ -10,7 +10,7 @@ use crate::gather::Gather;
 use crate::groups::Refusal;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
-use crate::shares::{Queue, Session, Verdicts};
+use crate::shares::{AcknowledgementBatch, Session, SharePartition};
 use crate::topics::TopicKey;
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
@@ -36,7 +36,7 @@ macro_rules! verdicts_of {
             .flat_map(|topic| topic.partitions.into_iter().map(move |one| (topic.topic_id, one)));
         let all = all.map(|(topic, one)| {
             let batches = one.acknowledgement_batches.into_iter();
-            let verdicts = batches.map(|batch| crate::shares::Verdicts {
+            let verdicts = batches.map(|batch| crate::shares::AcknowledgementBatch {
                 first: batch.first_offset,
                 last: batch.last_offset,
                 kinds: batch.acknowledge_types,
@@ -88,12 +88,12 @@ impl Sender {
         Ok(Sender { broker: Arc::clone(broker), session, access })
     }
 
-    pub(super) fn queue(&self, (topic, number): Place) -> Result<Arc<Queue>, Code> {
+    pub(super) fn queue(&self, (topic, number): Place) -> Result<Arc<SharePartition>, Code> {
         let topic =
             self.broker.topics.find_allowed(&self.access, Operation::Read, TopicKey::Id(topic))?;
         topic
             .has(number)
-            .then(|| self.session.queue(&self.broker.shares, &topic, number))
+            .then(|| self.session.share_partition(&self.broker.shares, &topic, number))
             .ok_or(Code::UnknownTopicOrPartition)
     }
 
@@ -106,7 +106,7 @@ impl Sender {
     /// Hands verdicts to their queues, and closes the session if this is its last request. `then` gets the code for each partition when they are stored.
     pub(super) fn acknowledge(
         &self,
-        all: Vec<(Place, Vec<Verdicts>)>,
+        all: Vec<(Place, Vec<AcknowledgementBatch>)>,
         epoch: i32,
         then: impl FnOnce(Vec<(Place, i16)>) + Send + 'static,
     ) {
@@ -115,7 +115,7 @@ impl Sender {
             let gather = Arc::clone(&gather);
             let then = Box::new(move |stored| gather.set(at, (place, number(&stored))));
             match self.queue(place) {
-                Ok(queue) => queue.acknowledge(&self.session.worker, &verdicts, then),
+                Ok(queue) => queue.acknowledge(&self.session.member_id, &verdicts, then),
                 Err(code) => then(Err(code)),
             }
         }

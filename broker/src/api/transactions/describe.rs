@@ -6,10 +6,12 @@ use crate::broker::Broker;
 use crate::gather::Gather;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
-use crate::transactions::{State, Transaction};
+use crate::transactions::{Transaction, TransactionState};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
-use loglane_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
+use loglane_protocol::messages::describe_transactions_response::{
+    TopicData, TransactionState as Described,
+};
 use loglane_protocol::messages::list_transactions_response::TransactionState as Listed;
 use loglane_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest,
@@ -32,7 +34,7 @@ pub(super) fn describe(
         answer.send(&DescribeTransactionsResponse::default().with_transaction_states(states));
     });
     for (place, id) in ids.into_iter().enumerate() {
-        let (gather, state) = (Arc::clone(&gather), TransactionState::default());
+        let (gather, state) = (Arc::clone(&gather), Described::default());
         let state = state.with_transactional_id(id.clone());
         let tell = move |found: Result<Transaction, Code>| {
             let told = match found {
@@ -48,7 +50,7 @@ pub(super) fn describe(
     }
 }
 
-fn described(state: TransactionState, transaction: &Transaction) -> TransactionState {
+fn described(state: Described, transaction: &Transaction) -> Described {
     let topics = transaction.partitions.iter().map(|(topic, partitions)| {
         TopicData::default()
             .with_topic(TopicName(StrBytes::from_string(topic.clone())))
@@ -77,7 +79,8 @@ pub(super) fn list(
             return answer.send(&response.with_error_code(code.code()));
         }
     };
-    let unknown = request.state_filters.iter().filter(|state| !State::is_known(state)).cloned();
+    let unknown =
+        request.state_filters.iter().filter(|state| !TransactionState::is_known(state)).cloned();
     let response =
         ListTransactionsResponse::default().with_unknown_state_filters(unknown.collect());
     let now_ms = broker.now_ms();

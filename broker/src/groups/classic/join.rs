@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::rebalance::fail_waiting;
-use super::{Classic, Code, Limits, Member, Now, Outcome, State, StrBytes, Ticket};
+use super::{ClassicGroup, Code, GroupState, Limits, Member, Now, Outcome, StrBytes, Ticket};
 use bytes::Bytes;
 use loglane_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
@@ -15,7 +15,7 @@ const ID_IS_REQUIRED: i16 = 4;
 const CAN_SKIP_ASSIGNMENT: i16 = 9;
 
 /// A JoinGroup, and who sends it.
-pub(in crate::groups) struct Joining<'a> {
+pub(in crate::groups) struct JoinContext<'a> {
     pub(in crate::groups) request: &'a JoinGroupRequest,
     pub(in crate::groups) version: i16,
     pub(in crate::groups) client_id: StrBytes,
@@ -25,7 +25,7 @@ pub(in crate::groups) struct Joining<'a> {
     pub(in crate::groups) unique: String,
 }
 
-impl Joining<'_> {
+impl JoinContext<'_> {
     /// An id for a new member.
     pub(in crate::groups) fn new_id(&self) -> StrBytes {
         let name = self.request.group_instance_id.as_ref().unwrap_or(&self.client_id);
@@ -33,10 +33,10 @@ impl Joining<'_> {
     }
 }
 
-impl Classic {
+impl ClassicGroup {
     pub(in crate::groups) fn join(
         &mut self,
-        joining: &Joining<'_>,
+        joining: &JoinContext<'_>,
         now: Now,
         limits: &Limits,
     ) -> Outcome {
@@ -46,7 +46,7 @@ impl Classic {
         let refused = if !self.has_room(id, limits) {
             self.remove(id, Code::UnknownMemberId, &mut outcome);
             Some((StrBytes::new(), Code::GroupMaxSizeReached))
-        } else if !self.speaks(request) {
+        } else if !self.supports_protocols(request) {
             Some((id.clone(), Code::InconsistentGroupProtocol))
         } else if id.is_empty() {
             self.join_new(joining, now, limits, &mut outcome);
@@ -68,14 +68,16 @@ impl Classic {
             **id != request.member_id && (instance.is_none() || member.instance != *instance)
         });
         others
-            .filter_map(|(_, member)| member.protocols.iter().map(|(_, said)| said.len()).min())
+            .filter_map(|(_, member)| {
+                member.protocols.iter().map(|(_, metadata)| metadata.len()).min()
+            })
             .sum()
     }
 
     fn has_room(&self, id: &StrBytes, limits: &Limits) -> bool {
         match self.state {
-            State::Empty => true,
-            State::PreparingRebalance => {
+            GroupState::Empty => true,
+            GroupState::PreparingRebalance => {
                 let waits = |member: &Member| member.joining.is_some();
                 let count = self.members.values().filter(|member| waits(member)).count();
                 count < limits.members_max || self.members.get(id).is_some_and(waits)
@@ -85,8 +87,8 @@ impl Classic {
     }
 
     /// Whether the member knows a protocol that all others know.
-    fn speaks(&self, request: &JoinGroupRequest) -> bool {
-        if self.state == State::Empty {
+    fn supports_protocols(&self, request: &JoinGroupRequest) -> bool {
+        if self.state == GroupState::Empty {
             return !request.protocol_type.is_empty() && !request.protocols.is_empty();
         }
         self.protocol_type.as_ref() == Some(&request.protocol_type)
@@ -96,7 +98,7 @@ impl Classic {
     /// A member without an id.
     fn join_new(
         &mut self,
-        joining: &Joining<'_>,
+        joining: &JoinContext<'_>,
         now: Now,
         limits: &Limits,
         outcome: &mut Outcome,
@@ -109,7 +111,8 @@ impl Classic {
                 return;
             }
         } else if joining.version >= ID_IS_REQUIRED {
-            self.promised.insert(id.clone(), now.steady_ms + i64::from(request.session_timeout_ms));
+            self.pending_members
+                .insert(id.clone(), now.steady_ms + i64::from(request.session_timeout_ms));
             outcome.joined.push((joining.ticket, refusal(id, Code::MemberIdRequired)));
             return;
         }
@@ -119,14 +122,14 @@ impl Classic {
     /// A member with an id that it got before.
     fn join_again(
         &mut self,
-        joining: &Joining<'_>,
+        joining: &JoinContext<'_>,
         now: Now,
         limits: &Limits,
         outcome: &mut Outcome,
     ) -> Result<(), Code> {
         let request = joining.request;
         let id = &request.member_id;
-        if self.promised.contains_key(id) {
+        if self.pending_members.contains_key(id) {
             // A static member gets its id when it joins: none was promised to it.
             if request.group_instance_id.is_some() {
                 return Err(Code::UnknownServerError);
@@ -135,18 +138,18 @@ impl Classic {
             return Ok(());
         }
         self.check_member(id, request.group_instance_id.as_ref())?;
-        let says_the_same =
-            self.members.get(id).is_some_and(|member| member.says(&request.protocols));
+        let is_unchanged =
+            self.members.get(id).is_some_and(|member| member.has_protocols(&request.protocols));
         let is_leader = self.leader.as_ref() == Some(id);
         match self.state {
-            State::Empty => return Err(Code::UnknownMemberId),
+            GroupState::Empty => return Err(Code::UnknownMemberId),
             // It did not get the last answer, or has nothing new to say.
-            State::CompletingRebalance if says_the_same => {
+            GroupState::CompletingRebalance if is_unchanged => {
                 outcome.joined.push((joining.ticket, self.joined(id)));
                 return Ok(());
             }
             // A leader that joins again wants a rebalance, for partitions that it has seen appear.
-            State::Stable if says_the_same && !is_leader => {
+            GroupState::Stable if is_unchanged && !is_leader => {
                 outcome.joined.push((joining.ticket, self.joined(id)));
                 return Ok(());
             }
@@ -156,7 +159,7 @@ impl Classic {
             member.update(joining, outcome);
         }
         match self.state {
-            State::PreparingRebalance => self.complete_if_all_joined(now, outcome),
+            GroupState::PreparingRebalance => self.complete_if_all_joined(now, outcome),
             _ => self.prepare_rebalance(now, limits, outcome),
         }
         Ok(())
@@ -164,7 +167,7 @@ impl Classic {
 
     fn add(
         &mut self,
-        joining: &Joining<'_>,
+        joining: &JoinContext<'_>,
         id: StrBytes,
         now: Now,
         limits: &Limits,
@@ -180,7 +183,7 @@ impl Classic {
             ..Member::default()
         };
         member.update(joining, outcome);
-        self.promised.remove(&id);
+        self.pending_members.remove(&id);
         if self.members.is_empty() {
             self.protocol_type = Some(owned(&request.protocol_type));
         }
@@ -191,7 +194,7 @@ impl Classic {
             first.has_more = true;
         }
         match self.state {
-            State::PreparingRebalance => self.complete_if_all_joined(now, outcome),
+            GroupState::PreparingRebalance => self.complete_if_all_joined(now, outcome),
             _ => self.prepare_rebalance(now, limits, outcome),
         }
     }
@@ -199,7 +202,7 @@ impl Classic {
     /// A static member is back and has forgotten its id. It takes its old place.
     fn replace(
         &mut self,
-        joining: &Joining<'_>,
+        joining: &JoinContext<'_>,
         old: &StrBytes,
         id: StrBytes,
         now: Now,
@@ -217,8 +220,8 @@ impl Classic {
             self.leader = Some(id.clone());
         }
         match self.state {
-            State::PreparingRebalance => self.complete_if_all_joined(now, outcome),
-            State::Stable if self.choose_protocol() == self.protocol => {
+            GroupState::PreparingRebalance => self.complete_if_all_joined(now, outcome),
+            GroupState::Stable if self.choose_protocol() == self.protocol => {
                 // It goes on with its old part. No other member notices.
                 let mut answer = self.joined(&id);
                 if joining.version >= CAN_SKIP_ASSIGNMENT {
@@ -240,7 +243,7 @@ impl Classic {
 
 impl Member {
     /// Takes over what the request says. The answer to it waits for the rebalance.
-    fn update(&mut self, joining: &Joining<'_>, outcome: &mut Outcome) {
+    fn update(&mut self, joining: &JoinContext<'_>, outcome: &mut Outcome) {
         // A client that has asked again does not wait for the first answer.
         fail_waiting(self, joining.request.member_id.clone(), Code::UnknownMemberId, outcome);
         let request = joining.request;

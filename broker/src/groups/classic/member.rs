@@ -54,7 +54,7 @@ impl Member {
     }
 
     /// True if it says what it said before.
-    pub(super) fn says(&self, protocols: &[JoinGroupRequestProtocol]) -> bool {
+    pub(super) fn has_protocols(&self, protocols: &[JoinGroupRequestProtocol]) -> bool {
         let is_same = |((name, metadata), protocol): (&(StrBytes, Bytes), _)| {
             let protocol: &JoinGroupRequestProtocol = protocol;
             (name, metadata) == (&protocol.name, &protocol.metadata)

@@ -2,14 +2,14 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::turn::{Moving, MovingMember};
+use super::super::handlers::{MigratingGroup, MigratingMember};
 use super::rebalance::fail_waiting;
-use super::{CONSUMER, Classic, Code, Limits, Member, Now, Outcome, State, StrBytes};
+use super::{CONSUMER, ClassicGroup, Code, GroupState, Limits, Member, Now, Outcome, StrBytes};
 
-impl Classic {
-    pub(in crate::groups) fn moving(&self) -> Moving {
+impl ClassicGroup {
+    pub(in crate::groups) fn migrating(&self) -> MigratingGroup {
         let members = self.members.iter().map(|(id, member)| {
-            let moving = MovingMember {
+            let migrating = MigratingMember {
                 instance: member.instance.clone(),
                 client_id: member.client_id.clone(),
                 client_host: member.client_host.clone(),
@@ -18,9 +18,9 @@ impl Classic {
                 protocols: member.protocols.clone(),
                 assignment: member.assignment.clone(),
             };
-            (id.clone(), moving)
+            (id.clone(), migrating)
         });
-        Moving { generation: self.generation, members: members.collect() }
+        MigratingGroup { generation: self.generation, members: members.collect() }
     }
 
     /// Fails the requests that wait. Their members have a session to join again.
@@ -34,29 +34,29 @@ impl Classic {
         outcome
     }
 
-    pub(in crate::groups) fn from_moving(moving: Moving, now: Now) -> Classic {
-        let members = moving.members.into_iter().map(|(id, moving)| {
+    pub(in crate::groups) fn from_migrating(migrating: MigratingGroup, now: Now) -> ClassicGroup {
+        let members = migrating.members.into_iter().map(|(id, migrating)| {
             let mut member = Member {
-                instance: moving.instance,
-                client_id: moving.client_id,
-                client_host: moving.client_host,
-                rebalance_timeout_ms: moving.rebalance_timeout_ms,
-                session_timeout_ms: moving.session_timeout_ms,
-                protocols: moving.protocols,
-                assignment: moving.assignment,
+                instance: migrating.instance,
+                client_id: migrating.client_id,
+                client_host: migrating.client_host,
+                rebalance_timeout_ms: migrating.rebalance_timeout_ms,
+                session_timeout_ms: migrating.session_timeout_ms,
+                protocols: migrating.protocols,
+                assignment: migrating.assignment,
                 has_synced: true,
                 ..Member::default()
             };
             member.renew(now);
             (id, member)
         });
-        let mut group = Classic {
-            state: State::Stable,
+        let mut group = ClassicGroup {
+            state: GroupState::Stable,
             since: Some(now.into()),
             protocol_type: Some(StrBytes::from_static_str(CONSUMER)),
-            generation: moving.generation,
+            generation: migrating.generation,
             members: members.collect(),
-            ..Classic::default()
+            ..ClassicGroup::default()
         };
         group.protocol = group.choose_protocol();
         group.topics = group.subscribed_topics();

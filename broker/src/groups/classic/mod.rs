@@ -18,7 +18,7 @@ mod migration;
 mod rebalance;
 mod requests;
 
-pub(super) use join::Joining;
+pub(super) use join::JoinContext;
 pub(super) use member::Member;
 pub(crate) use requests::Committer;
 
@@ -57,7 +57,7 @@ pub(super) struct Limits {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) enum State {
+pub(super) enum GroupState {
     #[default]
     Empty,
     PreparingRebalance,
@@ -65,20 +65,20 @@ pub(super) enum State {
     Stable,
 }
 
-impl State {
+impl GroupState {
     pub(super) fn name(self) -> &'static str {
         match self {
-            State::Empty => "Empty",
-            State::PreparingRebalance => "PreparingRebalance",
-            State::CompletingRebalance => "CompletingRebalance",
-            State::Stable => "Stable",
+            GroupState::Empty => "Empty",
+            GroupState::PreparingRebalance => "PreparingRebalance",
+            GroupState::CompletingRebalance => "CompletingRebalance",
+            GroupState::Stable => "Stable",
         }
     }
 }
 
 #[derive(Default, Debug)]
-pub(crate) struct Classic {
-    state: State,
+pub(crate) struct ClassicGroup {
+    state: GroupState,
     since: Option<LastUse>,
     /// `None` until somebody has joined: such a group only keeps offsets.
     protocol_type: Option<StrBytes>,
@@ -87,7 +87,7 @@ pub(crate) struct Classic {
     leader: Option<StrBytes>,
     members: BTreeMap<StrBytes, Member>,
     /// Ids that were given to members which have not joined with them yet, and until when they may.
-    promised: BTreeMap<StrBytes, i64>,
+    pending_members: BTreeMap<StrBytes, i64>,
     /// What consumers have subscribed to, if their protocol says it.
     topics: Option<BTreeSet<StrBytes>>,
     /// While members join.
@@ -96,21 +96,21 @@ pub(crate) struct Classic {
     sync_due_ms: Option<i64>,
 }
 
-impl Classic {
-    pub(super) fn new(now: Now) -> Classic {
-        Classic { since: Some(now.into()), ..Classic::default() }
+impl ClassicGroup {
+    pub(super) fn new(now: Now) -> ClassicGroup {
+        ClassicGroup { since: Some(now.into()), ..ClassicGroup::default() }
     }
 
     /// A group as it was stored. Its members have one session to show that they are still there.
-    pub(super) fn load(stored: StoredGroup, now: Now) -> Classic {
-        let mut group = Classic {
-            state: if stored.members.is_empty() { State::Empty } else { State::Stable },
+    pub(super) fn load(stored: StoredGroup, now: Now) -> ClassicGroup {
+        let mut group = ClassicGroup {
+            state: if stored.members.is_empty() { GroupState::Empty } else { GroupState::Stable },
             since: stored.since_ms.map(LastUse::stored),
             protocol_type: Some(stored.protocol_type).filter(|name| !name.is_empty()),
             protocol: stored.protocol,
             generation: stored.generation,
             leader: stored.leader,
-            ..Classic::default()
+            ..ClassicGroup::default()
         };
         let protocol = group.protocol.clone().unwrap_or_default();
         for member in stored.members {
@@ -143,7 +143,7 @@ impl Classic {
         }
     }
 
-    pub(super) fn state(&self) -> State {
+    pub(super) fn state(&self) -> GroupState {
         self.state
     }
 
@@ -166,7 +166,9 @@ impl Classic {
 
     /// True if nobody is in it, or is about to be.
     pub(super) fn is_unused(&self) -> bool {
-        self.state == State::Empty && self.members.is_empty() && self.promised.is_empty()
+        self.state == GroupState::Empty
+            && self.members.is_empty()
+            && self.pending_members.is_empty()
     }
 
     pub(super) fn is_of_consumers(&self) -> bool {
@@ -186,7 +188,7 @@ impl Classic {
         }
     }
 
-    fn enter(&mut self, state: State, now: Now) {
+    fn enter(&mut self, state: GroupState, now: Now) {
         (self.state, self.since) = (state, Some(now.into()));
     }
 
@@ -243,7 +245,7 @@ mod tests {
 
     /// A group with its clock. Tickets are what tests choose.
     struct World {
-        group: Classic,
+        group: ClassicGroup,
         now_ms: i64,
     }
 
@@ -276,11 +278,11 @@ mod tests {
 
     impl World {
         fn new() -> World {
-            World { group: Classic::new(at(0)), now_ms: 0 }
+            World { group: ClassicGroup::new(at(0)), now_ms: 0 }
         }
 
         fn join(&mut self, request: &JoinGroupRequest, ticket: Ticket) -> Outcome {
-            let joining = Joining {
+            let joining = JoinContext {
                 request,
                 version: 3,
                 client_id: text("c"),
@@ -329,7 +331,7 @@ mod tests {
             assert!(synced.to_store);
             let parts = synced.synced.iter().map(|(ticket, part)| (*ticket, &part.assignment[..]));
             assert_eq!(parts.collect::<Vec<_>>(), [(4, &b"a"[..]), (3, &b"b"[..])]);
-            assert_eq!(world.group.state(), State::Stable);
+            assert_eq!(world.group.state(), GroupState::Stable);
             world
         }
     }
@@ -369,11 +371,11 @@ mod tests {
         let joined = world.join(&asks("c-1", "", &["range"]), 5).joined;
         assert_eq!((joined[0].0, joined[0].1.generation_id), (5, 2));
         // It never asks for its part.
-        while world.group.state() != State::Empty {
+        while world.group.state() != GroupState::Empty {
             assert_eq!(world.heartbeat("c-1"), Ok(()));
             world.at(world.now_ms + 5_000);
         }
-        assert_eq!((world.group.state(), world.now_ms), (State::Empty, 76_000));
+        assert_eq!((world.group.state(), world.now_ms), (GroupState::Empty, 76_000));
     }
 
     #[test]
@@ -412,7 +414,8 @@ mod tests {
     fn a_group_that_is_loaded_expects_its_members() {
         let world = World::with_two(["", ""]);
         let stored = world.group.to_stored();
-        let mut world = World { group: Classic::load(stored.clone(), at(50_000)), now_ms: 50_000 };
+        let mut world =
+            World { group: ClassicGroup::load(stored.clone(), at(50_000)), now_ms: 50_000 };
         assert_eq!(world.group.to_stored(), stored);
         assert!(
             world.group.is_subscribed_to(&text("t")) && !world.group.is_subscribed_to(&text("u"))

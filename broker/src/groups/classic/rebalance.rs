@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Classic, Code, Limits, Now, Outcome, State, StrBytes};
+use super::{ClassicGroup, Code, GroupState, Limits, Now, Outcome, StrBytes};
 use bytes::Bytes;
 use loglane_protocol::messages::join_group_response::JoinGroupResponseMember;
 use loglane_protocol::messages::{JoinGroupResponse, SyncGroupResponse};
@@ -13,32 +13,32 @@ use std::collections::BTreeMap;
 pub(super) struct Rebalance {
     pub(super) due_ms: i64,
     /// The group was empty: whoever starts its consumers one after the other gets one rebalance for all.
-    pub(super) first: Option<First>,
+    pub(super) first: Option<InitialDelay>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct First {
+pub(super) struct InitialDelay {
     /// How much longer it may wait.
     left_ms: i64,
     /// Somebody has joined since it began to wait.
     pub(super) has_more: bool,
 }
 
-impl Classic {
-    /// When [`Classic::tick`] has something to do.
+impl ClassicGroup {
+    /// When [`ClassicGroup::tick`] has something to do.
     pub(in crate::groups) fn next_due_ms(&self) -> Option<i64> {
         let members = self.members.values().filter_map(super::Member::ends_ms);
-        let promised = self.promised.values().copied();
+        let pending_members = self.pending_members.values().copied();
         let rebalance = self.rebalance.map(|rebalance| rebalance.due_ms);
-        members.chain(promised).chain(rebalance).chain(self.sync_due_ms).min()
+        members.chain(pending_members).chain(rebalance).chain(self.sync_due_ms).min()
     }
 
     /// Gives up whoever is late.
     pub(in crate::groups) fn tick(&mut self, now: Now, limits: &Limits) -> Outcome {
         let mut outcome = Outcome::default();
-        let promised = self.promised.len();
-        self.promised.retain(|_, due_ms| *due_ms > now.steady_ms);
-        if self.promised.len() < promised {
+        let pending_members = self.pending_members.len();
+        self.pending_members.retain(|_, due_ms| *due_ms > now.steady_ms);
+        if self.pending_members.len() < pending_members {
             self.complete_if_all_joined(now, &mut outcome);
         }
         let is_late =
@@ -49,7 +49,7 @@ impl Classic {
             self.remove(id, Code::UnknownMemberId, &mut outcome);
         }
         if !late.is_empty() {
-            self.go_on_without(now, limits, &mut outcome);
+            self.rebalance_without(now, limits, &mut outcome);
         }
         if self.sync_due_ms.is_some_and(|due| due <= now.steady_ms) {
             self.sync_due_ms = None;
@@ -66,9 +66,9 @@ impl Classic {
             self.rebalance.filter(|rebalance| rebalance.due_ms <= now.steady_ms)
         {
             match rebalance.first {
-                Some(First { left_ms, has_more: true }) if left_ms > 0 => {
+                Some(InitialDelay { left_ms, has_more: true }) if left_ms > 0 => {
                     let delay_ms = limits.initial_delay_ms.min(left_ms);
-                    let first = First { left_ms: left_ms - delay_ms, has_more: false };
+                    let first = InitialDelay { left_ms: left_ms - delay_ms, has_more: false };
                     self.rebalance =
                         Some(Rebalance { due_ms: now.steady_ms + delay_ms, first: Some(first) });
                 }
@@ -81,7 +81,7 @@ impl Classic {
     /// The group could not be stored: nobody has a part, and all are to join again.
     pub(in crate::groups) fn not_stored(&mut self, now: Now, limits: &Limits) -> Outcome {
         let mut outcome = Outcome::default();
-        if self.state == State::Stable {
+        if self.state == GroupState::Stable {
             self.members.values_mut().for_each(|member| member.assignment = Bytes::new());
             self.prepare_rebalance(now, limits, &mut outcome);
         }
@@ -89,9 +89,9 @@ impl Classic {
     }
 
     /// Somebody has left.
-    pub(super) fn go_on_without(&mut self, now: Now, limits: &Limits, outcome: &mut Outcome) {
+    pub(super) fn rebalance_without(&mut self, now: Now, limits: &Limits, outcome: &mut Outcome) {
         match self.state {
-            State::Stable | State::CompletingRebalance => {
+            GroupState::Stable | GroupState::CompletingRebalance => {
                 self.prepare_rebalance(now, limits, outcome);
             }
             _ => self.complete_if_all_joined(now, outcome),
@@ -100,7 +100,7 @@ impl Classic {
 
     /// Has all members join again.
     pub(super) fn prepare_rebalance(&mut self, now: Now, limits: &Limits, outcome: &mut Outcome) {
-        if self.state == State::CompletingRebalance {
+        if self.state == GroupState::CompletingRebalance {
             for member in self.members.values_mut() {
                 member.assignment = Bytes::new();
                 if let Some(ticket) = member.syncing.take() {
@@ -112,26 +112,26 @@ impl Classic {
             }
         }
         self.sync_due_ms = None;
-        if self.state == State::Empty {
+        if self.state == GroupState::Empty {
             let delay_ms = limits.initial_delay_ms;
             let left_ms = (self.rebalance_timeout_ms() - delay_ms).max(0);
-            let first = Some(First { left_ms, has_more: false });
+            let first = Some(InitialDelay { left_ms, has_more: false });
             self.rebalance = Some(Rebalance { due_ms: now.steady_ms + delay_ms, first });
-            self.enter(State::PreparingRebalance, now);
+            self.enter(GroupState::PreparingRebalance, now);
             return;
         }
         let due_ms = now.steady_ms + self.rebalance_timeout_ms();
         self.rebalance = Some(Rebalance { due_ms, first: None });
-        self.enter(State::PreparingRebalance, now);
+        self.enter(GroupState::PreparingRebalance, now);
         self.complete_if_all_joined(now, outcome);
     }
 
     /// Goes on if everybody is there, except in the first rebalance, which gives others time to come.
     pub(super) fn complete_if_all_joined(&mut self, now: Now, outcome: &mut Outcome) {
         let is_first = self.rebalance.is_some_and(|rebalance| rebalance.first.is_some());
-        let all_joined = self.promised.is_empty()
+        let all_joined = self.pending_members.is_empty()
             && self.members.values().all(|member| member.joining.is_some());
-        if self.state == State::PreparingRebalance && !is_first && all_joined {
+        if self.state == GroupState::PreparingRebalance && !is_first && all_joined {
             self.complete_join(now, outcome);
         }
     }
@@ -163,11 +163,11 @@ impl Classic {
         self.protocol = self.choose_protocol();
         self.topics = self.subscribed_topics();
         if self.members.is_empty() {
-            self.enter(State::Empty, now);
+            self.enter(GroupState::Empty, now);
             outcome.to_store = true;
             return;
         }
-        self.enter(State::CompletingRebalance, now);
+        self.enter(GroupState::CompletingRebalance, now);
         self.sync_due_ms = Some(now.steady_ms + self.rebalance_timeout_ms());
         for id in self.members.keys().cloned().collect::<Vec<_>>() {
             let answer = self.joined(&id);
@@ -206,7 +206,7 @@ impl Classic {
         if let Some(mut member) = self.members.remove(id) {
             fail_waiting(&mut member, StrBytes::new(), code, outcome);
         }
-        self.promised.remove(id);
+        self.pending_members.remove(id);
         if self.leader.as_ref() == Some(id) {
             self.leader = self.members.keys().next().cloned();
         }

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Classic, Code, Limits, Now, Outcome, State, StrBytes, Ticket};
+use super::{ClassicGroup, Code, GroupState, Limits, Now, Outcome, StrBytes, Ticket};
 use crate::collections::HashMap;
 use bytes::Bytes;
 use loglane_protocol::messages::leave_group_request::MemberIdentity;
@@ -19,7 +19,7 @@ pub(crate) struct Committer<'a> {
     pub(crate) knows_epochs: bool,
 }
 
-impl Classic {
+impl ClassicGroup {
     pub(in crate::groups) fn sync(
         &mut self,
         request: &SyncGroupRequest,
@@ -55,9 +55,9 @@ impl Classic {
             return Err(Code::InconsistentGroupProtocol);
         }
         match self.state {
-            State::Empty => return Err(Code::UnknownMemberId),
-            State::PreparingRebalance => return Err(Code::RebalanceInProgress),
-            State::CompletingRebalance | State::Stable => {}
+            GroupState::Empty => return Err(Code::UnknownMemberId),
+            GroupState::PreparingRebalance => return Err(Code::RebalanceInProgress),
+            GroupState::CompletingRebalance | GroupState::Stable => {}
         }
         let member = self.members.get_mut(id).ok_or(Code::UnknownMemberId)?;
         member.has_synced = true;
@@ -70,7 +70,7 @@ impl Classic {
         if self.members.values().all(|member| member.has_synced) {
             self.sync_due_ms = None;
         }
-        if self.state == State::CompletingRebalance {
+        if self.state == GroupState::CompletingRebalance {
             if self.leader.as_ref() != Some(id) {
                 return Ok(());
             }
@@ -81,15 +81,15 @@ impl Classic {
                 let part = parts.get(id).map(|part| part.as_ref());
                 member.assignment = Bytes::copy_from_slice(part.unwrap_or_default());
             }
-            self.enter(State::Stable, now);
+            self.enter(GroupState::Stable, now);
             outcome.to_store = true;
         }
-        self.hand_out(now, outcome);
+        self.send_assignments(now, outcome);
         Ok(())
     }
 
     /// Gives their parts to all who have asked.
-    fn hand_out(&mut self, now: Now, outcome: &mut Outcome) {
+    fn send_assignments(&mut self, now: Now, outcome: &mut Outcome) {
         for member in self.members.values_mut() {
             let Some(ticket) = member.syncing.take() else { continue };
             member.renew(now);
@@ -113,9 +113,9 @@ impl Classic {
         }
         self.members.get_mut(id).ok_or(Code::UnknownMemberId)?.renew(now);
         match self.state {
-            State::Empty => Err(Code::UnknownMemberId),
-            State::PreparingRebalance => Err(Code::RebalanceInProgress),
-            State::CompletingRebalance | State::Stable => Ok(()),
+            GroupState::Empty => Err(Code::UnknownMemberId),
+            GroupState::PreparingRebalance => Err(Code::RebalanceInProgress),
+            GroupState::CompletingRebalance | GroupState::Stable => Ok(()),
         }
     }
 
@@ -130,7 +130,7 @@ impl Classic {
         let left = members.iter().map(|member| self.leave_one(member, &mut outcome));
         let left: Vec<_> = left.collect();
         if left.iter().any(Result::is_ok) {
-            self.go_on_without(now, limits, &mut outcome);
+            self.rebalance_without(now, limits, &mut outcome);
         }
         (left, outcome)
     }
@@ -141,7 +141,7 @@ impl Classic {
             let id = instance.and_then(|instance| self.member_of(instance));
             id.cloned().ok_or(Code::UnknownMemberId)?
         } else {
-            if !self.promised.contains_key(&member.member_id) {
+            if !self.pending_members.contains_key(&member.member_id) {
                 self.check_member(&member.member_id, instance)?;
             }
             member.member_id.clone()
@@ -156,7 +156,7 @@ impl Classic {
         by: &Committer<'_>,
         now: Now,
     ) -> Result<(), Code> {
-        if by.generation < 0 && self.state == State::Empty {
+        if by.generation < 0 && self.state == GroupState::Empty {
             return Ok(());
         }
         if by.generation >= 0 || !by.member_id.is_empty() || by.instance.is_some() {
@@ -164,13 +164,13 @@ impl Classic {
             if by.generation != self.generation {
                 return Err(Code::IllegalGeneration);
             }
-        } else if !by.is_transactional && self.state != State::Empty {
+        } else if !by.is_transactional && self.state != GroupState::Empty {
             return Err(Code::UnknownMemberId);
         }
         if by.is_transactional {
             return Ok(());
         }
-        if self.state == State::CompletingRebalance {
+        if self.state == GroupState::CompletingRebalance {
             return Err(Code::RebalanceInProgress);
         }
         if let Some(member) = self.members.get_mut(by.member_id) {

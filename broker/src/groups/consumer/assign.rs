@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::member::Parts;
+use super::member::Assignment;
 use crate::configs::Assignor;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
@@ -14,50 +14,55 @@ use std::sync::Arc;
 const ROUNDS: usize = 16;
 
 /// A member, to those who share out.
-pub(super) struct Reader<'a> {
+pub(super) struct Subscriber<'a> {
     pub(super) id: &'a StrBytes,
     pub(super) instance: Option<&'a StrBytes>,
     pub(super) topics: Arc<BTreeSet<Uuid>>,
     /// What it should have had until now.
-    pub(super) target: &'a Parts,
+    pub(super) target: &'a Assignment,
 }
 
 impl Assignor {
     /// A target for each reader, in their order. `counts` has the partitions of all their topics.
-    pub(super) fn assign(self, readers: &[Reader<'_>], counts: &BTreeMap<Uuid, i32>) -> Vec<Parts> {
+    pub(super) fn assign(
+        self,
+        subscribers: &[Subscriber<'_>],
+        counts: &BTreeMap<Uuid, i32>,
+    ) -> Vec<Assignment> {
         match self {
-            Assignor::Uniform => uniform(readers, counts),
-            Assignor::Range => range(readers, counts),
+            Assignor::Uniform => uniform(subscribers, counts),
+            Assignor::Range => range(subscribers, counts),
         }
     }
 }
 
 /// Who reads each topic, by their places.
-fn by_topic(readers: &[Reader<'_>]) -> BTreeMap<Uuid, Vec<usize>> {
+fn by_topic(subscribers: &[Subscriber<'_>]) -> BTreeMap<Uuid, Vec<usize>> {
     let mut topics: BTreeMap<Uuid, Vec<usize>> = BTreeMap::new();
-    for (place, reader) in readers.iter().enumerate() {
-        for topic in reader.topics.iter() {
+    for (place, subscriber) in subscribers.iter().enumerate() {
+        for topic in subscriber.topics.iter() {
             topics.entry(*topic).or_default().push(place);
         }
     }
     topics
 }
 
-fn range(readers: &[Reader<'_>], counts: &BTreeMap<Uuid, i32>) -> Vec<Parts> {
-    let mut targets = vec![Parts::new(); readers.len()];
+fn range(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Vec<Assignment> {
+    let mut targets = vec![Assignment::new(); subscribers.len()];
     let order = |place: &usize| {
-        let reader = readers.get(*place);
+        let subscriber = subscribers.get(*place);
         // Static members come first: they keep their places when they start anew.
-        reader.map(|reader| (reader.instance.is_none(), reader.instance, reader.id))
+        subscriber
+            .map(|subscriber| (subscriber.instance.is_none(), subscriber.instance, subscriber.id))
     };
-    for (topic, mut places) in by_topic(readers) {
+    for (topic, mut places) in by_topic(subscribers) {
         places.sort_by_key(order);
         let count = counts.get(&topic).copied().unwrap_or(0);
         let members = i32::try_from(places.len()).unwrap_or(i32::MAX);
         let (each, more) = (count / members, count % members);
         let mut next = 0;
-        for (place, number) in places.into_iter().zip(0..) {
-            let end = next + each + i32::from(number < more);
+        for (place, index) in places.into_iter().zip(0..) {
+            let end = next + each + i32::from(index < more);
             if let Some(target) = targets.get_mut(place).filter(|_| next < end) {
                 target.insert(topic, (next..end).collect());
             }
@@ -67,11 +72,11 @@ fn range(readers: &[Reader<'_>], counts: &BTreeMap<Uuid, i32>) -> Vec<Parts> {
     targets
 }
 
-fn uniform(readers: &[Reader<'_>], counts: &BTreeMap<Uuid, i32>) -> Vec<Parts> {
-    let mut pools = pools(readers, counts);
-    let mut loads = vec![0; readers.len()];
+fn uniform(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Vec<Assignment> {
+    let mut pools = pools(subscribers, counts);
+    let mut loads = vec![0; subscribers.len()];
     for share in pools.iter().flat_map(|pool| &pool.shares) {
-        add(&mut loads, share.place, share.parts.len());
+        add(&mut loads, share.place, share.assignment.len());
     }
     pools.iter_mut().for_each(|pool| pool.hand_out(&mut loads));
     for _ in 0..ROUNDS {
@@ -80,10 +85,10 @@ fn uniform(readers: &[Reader<'_>], counts: &BTreeMap<Uuid, i32>) -> Vec<Parts> {
             break;
         }
     }
-    let mut targets = vec![Parts::new(); readers.len()];
+    let mut targets = vec![Assignment::new(); subscribers.len()];
     for share in pools.into_iter().flat_map(|pool| pool.shares) {
         if let Some(target) = targets.get_mut(share.place) {
-            for (topic, partition) in share.parts {
+            for (topic, partition) in share.assignment {
                 target.entry(topic).or_default().insert(partition);
             }
         }
@@ -100,28 +105,30 @@ struct Pool {
 /// What one of them has.
 struct Share {
     place: usize,
-    parts: Vec<(Uuid, i32)>,
+    assignment: Vec<(Uuid, i32)>,
 }
 
 /// All partitions, with those who should have had them until now.
-fn pools(readers: &[Reader<'_>], counts: &BTreeMap<Uuid, i32>) -> Vec<Pool> {
+fn pools(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Vec<Pool> {
     let mut topics: BTreeMap<Vec<usize>, Vec<Uuid>> = BTreeMap::new();
-    for (topic, places) in by_topic(readers) {
+    for (topic, places) in by_topic(subscribers) {
         topics.entry(places).or_default().push(topic);
     }
     let pools = topics.into_iter().map(|(places, topics)| {
-        let shares = places.into_iter().map(|place| Share { place, parts: Vec::new() });
+        let shares = places.into_iter().map(|place| Share { place, assignment: Vec::new() });
         let mut pool = Pool { shares: shares.collect(), free: Vec::new() };
         for topic in topics {
             let count = counts.get(&topic).copied().unwrap_or(0);
             let mut is_free = vec![true; usize::try_from(count).unwrap_or(0)];
             for share in &mut pool.shares {
-                let target = readers.get(share.place).and_then(|reader| reader.target.get(&topic));
+                let target = subscribers
+                    .get(share.place)
+                    .and_then(|subscriber| subscriber.target.get(&topic));
                 for partition in target.into_iter().flatten() {
                     let place = usize::try_from(*partition).unwrap_or(usize::MAX);
                     if let Some(free @ true) = is_free.get_mut(place) {
                         *free = false;
-                        share.parts.push((topic, *partition));
+                        share.assignment.push((topic, *partition));
                     }
                 }
             }
@@ -148,14 +155,14 @@ impl Pool {
         let load = |place: usize| loads.get(place).copied().unwrap_or(0);
         let shares = self.shares.iter().enumerate();
         let mut least: BinaryHeap<_> =
-            shares.map(|(number, share)| Reverse((load(share.place), number))).collect();
+            shares.map(|(index, share)| Reverse((load(share.place), index))).collect();
         for part in std::mem::take(&mut self.free) {
-            let Some(Reverse((load, number))) = least.pop() else { return };
-            if let Some(share) = self.shares.get_mut(number) {
-                share.parts.push(part);
+            let Some(Reverse((load, index))) = least.pop() else { return };
+            if let Some(share) = self.shares.get_mut(index) {
+                share.assignment.push(part);
                 add(loads, share.place, 1);
             }
-            least.push(Reverse((load + 1, number)));
+            least.push(Reverse((load + 1, index)));
         }
     }
 
@@ -164,14 +171,14 @@ impl Pool {
         let load = |place: usize| loads.get(place).copied().unwrap_or(0);
         let shares = self.shares.iter().enumerate();
         let mut order: BTreeSet<_> =
-            shares.map(|(number, share)| (load(share.place), number)).collect();
+            shares.map(|(index, share)| (load(share.place), index)).collect();
         let mut has_moved = false;
         while let (Some((least, to)), Some((most, from))) = (order.pop_first(), order.pop_last()) {
             if most < least + 2 {
                 break;
             }
             let given = self.shares.get_mut(from);
-            let given = given.and_then(|share| Some((share.place, share.parts.pop()?)));
+            let given = given.and_then(|share| Some((share.place, share.assignment.pop()?)));
             let Some((giver, part)) = given else {
                 // It has its load from other topics, and is out.
                 order.insert((least, to));
@@ -181,7 +188,7 @@ impl Pool {
                 *load -= 1;
             }
             if let Some(share) = self.shares.get_mut(to) {
-                share.parts.push(part);
+                share.assignment.push(part);
                 add(loads, share.place, 1);
             }
             order.extend([(least + 1, to), (most - 1, from)]);
@@ -199,14 +206,19 @@ mod tests {
     const B: Uuid = Uuid::from_u128(2);
 
     /// Members 0, 1, ... read these topics, and had these targets.
-    fn assign(how: Assignor, members: &[(&[Uuid], &Parts)], counts: &[(Uuid, i32)]) -> Vec<Parts> {
+    fn assign(
+        how: Assignor,
+        members: &[(&[Uuid], &Assignment)],
+        counts: &[(Uuid, i32)],
+    ) -> Vec<Assignment> {
         let ids: Vec<StrBytes> =
             (0..members.len()).map(|id| StrBytes::from_string(id.to_string())).collect();
-        let readers = members.iter().zip(&ids).map(|((topics, target), id)| {
+        let subscribers = members.iter().zip(&ids).map(|((topics, target), id)| {
             let topics = Arc::new(topics.iter().copied().collect());
-            Reader { id, instance: None, topics, target }
+            Subscriber { id, instance: None, topics, target }
         });
-        let targets = how.assign(&readers.collect::<Vec<_>>(), &counts.iter().copied().collect());
+        let targets =
+            how.assign(&subscribers.collect::<Vec<_>>(), &counts.iter().copied().collect());
         let mut all: Vec<_> = targets.iter().flat_map(each).collect();
         all.sort_unstable();
         let wanted = counts.iter().flat_map(|(topic, count)| (0..*count).map(|p| (*topic, p)));
@@ -214,17 +226,17 @@ mod tests {
         targets
     }
 
-    fn each(parts: &Parts) -> impl Iterator<Item = (Uuid, i32)> {
-        parts.iter().flat_map(|(topic, all)| all.iter().map(|partition| (*topic, *partition)))
+    fn each(assignment: &Assignment) -> impl Iterator<Item = (Uuid, i32)> {
+        assignment.iter().flat_map(|(topic, all)| all.iter().map(|partition| (*topic, *partition)))
     }
 
-    fn sizes(targets: &[Parts]) -> Vec<usize> {
+    fn sizes(targets: &[Assignment]) -> Vec<usize> {
         targets.iter().map(|target| each(target).count()).collect()
     }
 
     #[test]
     fn uniform_is_even_and_moves_no_more_than_it_must() {
-        let (none, counts) = (Parts::new(), [(A, 7), (B, 4)]);
+        let (none, counts) = (Assignment::new(), [(A, 7), (B, 4)]);
         let one = assign(Assignor::Uniform, &[(&[A, B], &none)], &counts);
         assert_eq!(sizes(&one), [11]);
         let two = assign(Assignor::Uniform, &[(&[A, B], &one[0]), (&[A, B], &none)], &counts);
@@ -242,7 +254,7 @@ mod tests {
 
     #[test]
     fn uniform_is_as_even_as_the_topics_of_members_allow() {
-        let none = Parts::new();
+        let none = Assignment::new();
         let members = [(&[A][..], &none), (&[A, B], &none), (&[B], &none)];
         assert_eq!(sizes(&assign(Assignor::Uniform, &members, &[(A, 6), (B, 6)])), [4, 4, 4]);
         assert_eq!(sizes(&assign(Assignor::Uniform, &members, &[(A, 1), (B, 9)])), [1, 5, 4]);
@@ -252,10 +264,10 @@ mod tests {
 
     #[test]
     fn range_gives_the_same_range_of_each_topic() {
-        let none = Parts::new();
+        let none = Assignment::new();
         let members = [(&[A, B][..], &none), (&[A, B], &none)];
         let targets = assign(Assignor::Range, &members, &[(A, 3), (B, 3)]);
-        assert_eq!(targets[0], Parts::from([(A, [0, 1].into()), (B, [0, 1].into())]));
+        assert_eq!(targets[0], Assignment::from([(A, [0, 1].into()), (B, [0, 1].into())]));
         let more = [members[0], members[1], members[0], members[0]];
         assert_eq!(sizes(&assign(Assignor::Range, &more, &[(A, 3)])), [1, 1, 1, 0]);
     }

@@ -4,10 +4,10 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::classic::Joining;
-use super::member::{ClassicMember, Member, Parts, Profile};
-use super::{Around, Changes, Code, ConsumerGroup};
-use crate::groups::modern::{State, holds, pairs, parts_of};
+use super::super::classic::JoinContext;
+use super::member::{Assignment, ClassicMember, Member, MemberMetadata};
+use super::{Changes, Code, ConsumerGroup, GroupContext};
+use crate::groups::modern::{MemberState, holds, pairs, without_epochs};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use loglane_protocol::messages::consumer_protocol_assignment::TopicPartition;
 use loglane_protocol::messages::leave_group_request::MemberIdentity;
@@ -24,8 +24,8 @@ const CONSUMER: StrBytes = StrBytes::from_static_str("consumer");
 impl ConsumerGroup {
     pub(in crate::groups) fn join(
         &mut self,
-        joining: &Joining<'_>,
-        around: &Around<'_>,
+        joining: &JoinContext<'_>,
+        context: &GroupContext<'_>,
     ) -> Result<(JoinGroupResponse, Changes), Code> {
         let own = super::super::own;
         let request = joining.request;
@@ -48,10 +48,10 @@ impl ConsumerGroup {
             return Ok((response, changes));
         }
         let subscription = classic.subscription().ok_or(Code::InconsistentGroupProtocol)?;
-        let id = self.admit_classic(joining, around, &mut changes)?;
-        let known = self.members.get(&id).map(|member| member.profile.clone());
+        let id = self.admit_classic(joining, context, &mut changes)?;
+        let known = self.members.get(&id).map(|member| member.metadata.clone());
         let protocol = classic.protocols.first().map(|(name, _)| name.clone());
-        let profile = Profile {
+        let metadata = MemberMetadata {
             instance: request.group_instance_id.as_ref().map(own),
             rack: subscription.rack_id.as_ref().map(own),
             client_id: own(&joining.client_id),
@@ -62,16 +62,16 @@ impl ConsumerGroup {
             assignor: known.and_then(|known| known.assignor),
             classic: Some(classic),
         };
-        let subscribes = self.set_profile(&id, profile, &mut changes);
+        let subscribes = self.set_metadata(&id, metadata, &mut changes);
         let owned = subscription.owned_partitions.iter().filter_map(|topic| {
-            let (id, _) = (around.topic)(&topic.topic)?;
+            let (id, _) = (context.topic)(&topic.topic)?;
             Some((id, topic.partitions.iter().copied().collect()))
         });
-        self.go_on(&id, subscribes, Some(&owned.collect()), around, &mut changes);
+        self.reconcile(&id, subscribes, Some(&owned.collect()), context, &mut changes);
         let member = self.members.get_mut(&id).ok_or(Code::UnknownMemberId)?;
         // It has to ask for its part next.
-        member.act_due_ms = Some(member.rebalance_due_ms(around.now.steady_ms));
-        member.renew(around.now.steady_ms, around.session_timeout_ms);
+        member.rebalance_deadline_ms = Some(member.rebalance_due_ms(context.now.steady_ms));
+        member.renew(context.now.steady_ms, context.session_timeout_ms);
         let response = response
             .with_member_id(id)
             .with_generation_id(member.current.epoch)
@@ -85,7 +85,7 @@ impl ConsumerGroup {
         protocol_type: &StrBytes,
         member: &ClassicMember,
     ) -> Result<(), Code> {
-        let others = self.members.values().filter_map(|member| member.profile.classic.as_ref());
+        let others = self.members.values().filter_map(|member| member.metadata.classic.as_ref());
         let others: Vec<_> = others.collect();
         let is_known = |name: &StrBytes| others.iter().all(|other| other.knows(name));
         let speaks =
@@ -95,8 +95,8 @@ impl ConsumerGroup {
 
     fn admit_classic(
         &mut self,
-        joining: &Joining<'_>,
-        around: &Around<'_>,
+        joining: &JoinContext<'_>,
+        context: &GroupContext<'_>,
         changes: &mut Changes,
     ) -> Result<StrBytes, Code> {
         let request = joining.request;
@@ -115,7 +115,7 @@ impl ConsumerGroup {
             Some(None) if !request.member_id.is_empty() => return Err(Code::UnknownMemberId),
             _ if self.members.contains_key(&id) => {}
             _ => {
-                self.members.check_room(around.members_max).map_err(|refusal| refusal.code)?;
+                self.members.check_room(context.members_max).map_err(|refusal| refusal.code)?;
                 self.members.insert(id.clone(), Member::default());
             }
         }
@@ -126,14 +126,14 @@ impl ConsumerGroup {
     pub(in crate::groups) fn sync(
         &mut self,
         request: &SyncGroupRequest,
-        around: &Around<'_>,
+        context: &GroupContext<'_>,
     ) -> Result<SyncGroupResponse, Code> {
         let (id, instance) = (&request.member_id, request.group_instance_id.as_ref());
         let group_epoch = self.value.epoch;
         let member = self.classic_member(id, instance, request.generation_id)?;
-        let Some(classic) = &member.profile.classic else { return Err(Code::UnknownMemberId) };
-        let is_other = |said: &Option<StrBytes>, known: Option<&StrBytes>| {
-            said.as_ref().is_some_and(|said| Some(said) != known)
+        let Some(classic) = &member.metadata.classic else { return Err(Code::UnknownMemberId) };
+        let is_other = |sent: &Option<StrBytes>, known: Option<&StrBytes>| {
+            sent.as_ref().is_some_and(|sent| Some(sent) != known)
         };
         let protocol = classic.protocols.first().map(|(name, _)| name);
         if is_other(&request.protocol_type, Some(&CONSUMER))
@@ -141,13 +141,16 @@ impl ConsumerGroup {
         {
             return Err(Code::InconsistentGroupProtocol);
         }
-        let assignment = write_assignment(&parts_of(&member.current.assigned), classic, around);
-        if group_epoch > member.current.epoch && member.current.state != State::Unrevoked {
-            member.act_due_ms.get_or_insert(member.rebalance_due_ms(around.now.steady_ms));
+        let assignment =
+            write_assignment(&without_epochs(&member.current.assigned), classic, context);
+        if group_epoch > member.current.epoch && member.current.state != MemberState::Unrevoked {
+            member
+                .rebalance_deadline_ms
+                .get_or_insert(member.rebalance_due_ms(context.now.steady_ms));
             return Err(Code::RebalanceInProgress);
         }
-        member.act_due_ms = None;
-        member.renew(around.now.steady_ms, around.session_timeout_ms);
+        member.rebalance_deadline_ms = None;
+        member.renew(context.now.steady_ms, context.session_timeout_ms);
         Ok(SyncGroupResponse::default()
             .with_protocol_type(request.protocol_type.clone())
             .with_protocol_name(request.protocol_name.clone())
@@ -157,21 +160,21 @@ impl ConsumerGroup {
     pub(in crate::groups) fn classic_heartbeat(
         &mut self,
         request: &HeartbeatRequest,
-        around: &Around<'_>,
+        context: &GroupContext<'_>,
     ) -> Result<(), Code> {
         let (id, instance) = (&request.member_id, request.group_instance_id.as_ref());
-        let has_news = self.has_news(id);
+        let needs_rejoin = self.needs_rejoin(id);
         let member = self.classic_member(id, instance, request.generation_id)?;
-        member.renew(around.now.steady_ms, around.session_timeout_ms);
-        if !has_news {
+        member.renew(context.now.steady_ms, context.session_timeout_ms);
+        if !needs_rejoin {
             return Ok(());
         }
-        member.act_due_ms.get_or_insert(member.rebalance_due_ms(around.now.steady_ms));
+        member.rebalance_deadline_ms.get_or_insert(member.rebalance_due_ms(context.now.steady_ms));
         Err(Code::RebalanceInProgress)
     }
 
     /// Whether a member would get something else if it joined again.
-    fn has_news(&self, id: &StrBytes) -> bool {
+    fn needs_rejoin(&self, id: &StrBytes) -> bool {
         let Some(member) = self.members.get(id) else { return false };
         let waits = || {
             pairs(&member.target).any(|(topic, partition)| {
@@ -184,9 +187,9 @@ impl ConsumerGroup {
         };
         match member.current.state {
             _ if member.current.epoch < self.value.epoch => true,
-            State::Stable => false,
-            State::Unrevoked => true,
-            State::Unreleased => !waits(),
+            MemberState::Stable => false,
+            MemberState::Unrevoked => true,
+            MemberState::Unreleased => !waits(),
         }
     }
 
@@ -198,7 +201,7 @@ impl ConsumerGroup {
     ) -> Result<&mut Member, Code> {
         self.members.find(id, instance).map_err(|refusal| refusal.code)?;
         let member = self.members.get_mut(id).ok_or(Code::UnknownMemberId)?;
-        match member.profile.classic {
+        match member.metadata.classic {
             None => Err(Code::UnknownMemberId),
             Some(_) if generation != member.current.epoch => Err(Code::IllegalGeneration),
             Some(_) => Ok(member),
@@ -209,7 +212,7 @@ impl ConsumerGroup {
     pub(in crate::groups) fn classic_leave(
         &mut self,
         members: &[MemberIdentity],
-        around: &Around<'_>,
+        context: &GroupContext<'_>,
     ) -> (Vec<Result<(), Code>>, Changes) {
         let found = members.iter().map(|member| {
             let instance = member.group_instance_id.as_ref();
@@ -223,7 +226,7 @@ impl ConsumerGroup {
         });
         let found: Vec<Result<StrBytes, Code>> = found.collect();
         let ids: Vec<StrBytes> = found.iter().flatten().cloned().collect();
-        let changes = self.remove(&ids, around);
+        let changes = self.remove(&ids, context);
         (found.into_iter().map(|found| found.map(drop)).collect(), changes)
     }
 }
@@ -247,15 +250,15 @@ pub(super) fn read<M: Message>(bytes: &Bytes) -> Option<M> {
 
 /// Partitions as a member of the classic protocol reads them, in the version that it speaks.
 pub(super) fn write_assignment(
-    parts: &Parts,
+    assignment: &Assignment,
     member: &ClassicMember,
-    around: &Around<'_>,
+    context: &GroupContext<'_>,
 ) -> Bytes {
     let version = member.protocols.first().and_then(|(_, metadata)| metadata.first_chunk());
     let version = version.map_or(0, |version| i16::from_be_bytes(*version));
     let version = version.clamp(0, ConsumerProtocolAssignment::VERSIONS.max);
-    let topics = parts.iter().filter_map(|(id, partitions)| {
-        let topic = TopicPartition::default().with_topic((around.name)(id)?);
+    let topics = assignment.iter().filter_map(|(id, partitions)| {
+        let topic = TopicPartition::default().with_topic((context.name)(id)?);
         Some(topic.with_partitions(partitions.iter().copied().collect()))
     });
     let assignment = ConsumerProtocolAssignment::default();

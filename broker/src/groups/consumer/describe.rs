@@ -3,14 +3,14 @@
 #![forbid(unsafe_code)]
 
 use super::ConsumerGroup;
-use super::member::Parts;
+use super::member::Assignment;
 use crate::configs::Assignor;
-use crate::groups::modern::parts_of;
+use crate::groups::modern::without_epochs;
 use crate::topics::Topics;
 
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::consumer_group_describe_response::{
-    Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
+    Assignment as WireAssignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
 };
 use loglane_protocol::messages::{GroupId, TopicName};
 
@@ -36,25 +36,25 @@ impl ConsumerGroup {
     ) -> DescribedGroup {
         let members = self.members.iter().map(|(id, member)| {
             // A member has a partition until it has given it back.
-            let mut held = parts_of(&member.current.assigned);
-            for (topic, numbers) in parts_of(&member.current.revoking) {
-                held.entry(topic).or_default().extend(numbers);
+            let mut held = without_epochs(&member.current.assigned);
+            for (topic, partitions) in without_epochs(&member.current.revoking) {
+                held.entry(topic).or_default().extend(partitions);
             }
-            let profile = &member.profile;
+            let metadata = &member.metadata;
             DescribedMember::default()
                 .with_member_id(id.clone())
-                .with_instance_id(profile.instance.clone())
-                .with_rack_id(profile.rack.clone())
+                .with_instance_id(metadata.instance.clone())
+                .with_rack_id(metadata.rack.clone())
                 .with_member_epoch(member.current.epoch)
-                .with_client_id(profile.client_id.clone())
-                .with_client_host(profile.client_host.clone())
+                .with_client_id(metadata.client_id.clone())
+                .with_client_host(metadata.client_host.clone())
                 .with_subscribed_topic_names(
-                    profile.topics.iter().cloned().map(TopicName).collect(),
+                    metadata.topics.iter().cloned().map(TopicName).collect(),
                 )
-                .with_subscribed_topic_regex(Some(profile.pattern.clone().unwrap_or_default()))
+                .with_subscribed_topic_regex(Some(metadata.pattern.clone().unwrap_or_default()))
                 .with_assignment(assignment(&held, topics))
                 .with_target_assignment(assignment(&member.target, topics))
-                .with_member_type(if profile.classic.is_some() { CLASSIC } else { CONSUMER })
+                .with_member_type(if metadata.classic.is_some() { CLASSIC } else { CONSUMER })
         });
         DescribedGroup::default()
             .with_group_id(GroupId(id.clone()))
@@ -67,11 +67,11 @@ impl ConsumerGroup {
 }
 
 /// Topics that are deleted have no name any more, and are left out.
-fn assignment(parts: &Parts, topics: &Topics) -> Assignment {
-    let parts = parts.iter().filter_map(|(id, partitions)| {
-        let parts = TopicPartitions::default().with_topic_id(*id);
-        let parts = parts.with_topic_name(topics.by_id(id)?.name.clone());
-        Some(parts.with_partitions(partitions.iter().copied().collect()))
+fn assignment(assignment: &Assignment, topics: &Topics) -> WireAssignment {
+    let assignment = assignment.iter().filter_map(|(id, partitions)| {
+        let assignment = TopicPartitions::default().with_topic_id(*id);
+        let assignment = assignment.with_topic_name(topics.by_id(id)?.name.clone());
+        Some(assignment.with_partitions(partitions.iter().copied().collect()))
     });
-    Assignment::default().with_topic_partitions(parts.collect())
+    WireAssignment::default().with_topic_partitions(assignment.collect())
 }

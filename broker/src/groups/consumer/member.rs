@@ -8,15 +8,15 @@ use loglane::Uuid;
 use loglane_protocol::StrBytes;
 use std::collections::BTreeSet;
 
-pub(super) type Member = modern::Member<Profile>;
+pub(super) type Member = modern::Member<MemberMetadata>;
 /// Partitions by the ids of their topics.
-pub(super) type Parts = modern::Parts<Uuid>;
-pub(super) type Held = modern::Held<Uuid>;
-pub(super) type Current = modern::Current<Uuid>;
+pub(super) type Assignment = modern::Assignment<Uuid>;
+pub(super) type AssignmentEpochs = modern::AssignmentEpochs<Uuid>;
+pub(super) type CurrentAssignment = modern::CurrentAssignment<Uuid>;
 
 /// What it says of itself.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(in crate::groups) struct Profile {
+pub(in crate::groups) struct MemberMetadata {
     pub(in crate::groups) instance: Option<StrBytes>,
     pub(in crate::groups) rack: Option<StrBytes>,
     pub(in crate::groups) client_id: StrBytes,

@@ -2,9 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::member::{Member, Parts, Profile};
-use super::{About, Around, Beat, Changes, Code, ConsumerGroup, Refusal};
-use crate::groups::modern::{AWAY, JOIN, Protocol as _};
+use super::member::{Assignment, Member, MemberMetadata};
+use super::{Changes, Code, ConsumerGroup, GroupContext, Heartbeat, RecordKey, Refusal};
+use crate::groups::modern::{JOIN, Protocol as _, STATIC_LEAVE};
 use loglane_protocol::StrBytes;
 
 impl ConsumerGroup {
@@ -15,14 +15,14 @@ impl ConsumerGroup {
     /// The id of the member that a heartbeat is from. One that joins is in the group from now on.
     pub(super) fn admit(
         &mut self,
-        beat: &Beat<'_>,
-        owned: Option<&Parts>,
-        around: &Around<'_>,
+        heartbeat: &Heartbeat<'_>,
+        owned: Option<&Assignment>,
+        context: &GroupContext<'_>,
         changes: &mut Changes,
     ) -> Result<StrBytes, Refusal> {
-        let request = beat.request;
+        let request = heartbeat.request;
         let id = match request.member_id.is_empty() {
-            true => beat.new_id.clone(),
+            true => heartbeat.new_id.clone(),
             false => super::super::own(&request.member_id),
         };
         let instance = request.instance_id.as_ref();
@@ -31,11 +31,12 @@ impl ConsumerGroup {
             return Ok(id);
         }
         if let Some(member) = self.members.get_mut(&id) {
-            if instance.is_some_and(|instance| member.profile.instance.as_ref() != Some(instance)) {
+            if instance.is_some_and(|instance| member.metadata.instance.as_ref() != Some(instance))
+            {
                 let message = format!("member {} has another instance id", id.as_str());
                 return Err(Refusal::new(Code::InvalidRequest, message));
             }
-            if member.current.epoch == AWAY {
+            if member.current.epoch == STATIC_LEAVE {
                 (member.current.epoch, member.current.previous_epoch) = (JOIN, JOIN);
             }
             return Ok(id);
@@ -44,7 +45,7 @@ impl ConsumerGroup {
             instance.and_then(|instance| self.members.of_instance(instance))
         {
             // One that speaks the classic protocol cannot say that it goes away for a while.
-            if member.current.epoch != AWAY && member.profile.classic.is_none() {
+            if member.current.epoch != STATIC_LEAVE && member.metadata.classic.is_none() {
                 let message = format!("member {} has this instance id and is there", old.as_str());
                 return Err(Refusal::new(Code::UnreleasedInstanceId, message));
             }
@@ -52,44 +53,44 @@ impl ConsumerGroup {
             self.members.replace(&old, &id, changes);
             return Ok(id);
         }
-        self.members.check_room(around.members_max)?;
+        self.members.check_room(context.members_max)?;
         self.members.insert(id.clone(), Member::default());
         Ok(id)
     }
 
     /// Takes in what a member says of itself. True if it reads other topics than before.
-    pub(super) fn update_profile(
+    pub(super) fn update_metadata(
         &mut self,
         id: &StrBytes,
-        beat: &Beat<'_>,
+        heartbeat: &Heartbeat<'_>,
         changes: &mut Changes,
     ) -> bool {
         let own = super::super::own;
-        let request = beat.request;
+        let request = heartbeat.request;
         let Some(member) = self.members.get(id) else { return false };
-        let mut profile = member.profile.clone();
-        let update = |known: &mut Option<StrBytes>, said: &Option<StrBytes>| {
-            if let Some(said) = said.as_ref().filter(|said| known.as_ref() != Some(said)) {
-                *known = Some(own(said));
+        let mut metadata = member.metadata.clone();
+        let update = |known: &mut Option<StrBytes>, sent: &Option<StrBytes>| {
+            if let Some(sent) = sent.as_ref().filter(|sent| known.as_ref() != Some(sent)) {
+                *known = Some(own(sent));
             }
         };
-        update(&mut profile.instance, &request.instance_id);
-        update(&mut profile.rack, &request.rack_id);
-        update(&mut profile.assignor, &request.server_assignor);
-        update(&mut profile.pattern, &request.subscribed_topic_regex);
-        profile.pattern = profile.pattern.filter(|pattern| !pattern.is_empty());
+        update(&mut metadata.instance, &request.instance_id);
+        update(&mut metadata.rack, &request.rack_id);
+        update(&mut metadata.assignor, &request.server_assignor);
+        update(&mut metadata.pattern, &request.subscribed_topic_regex);
+        metadata.pattern = metadata.pattern.filter(|pattern| !pattern.is_empty());
         if request.rebalance_timeout_ms != -1 {
-            profile.rebalance_timeout_ms = request.rebalance_timeout_ms;
+            metadata.rebalance_timeout_ms = request.rebalance_timeout_ms;
         }
         if let Some(topics) = &request.subscribed_topic_names {
-            profile.topics = topics.iter().map(|topic| own(&topic.0)).collect();
+            metadata.topics = topics.iter().map(|topic| own(&topic.0)).collect();
         }
-        profile.client_id = beat.client_id.clone();
-        profile.client_host = beat.client_host.clone();
-        profile.classic = None;
-        let pattern = profile.pattern.clone();
-        let mut subscribes = self.set_profile(id, profile, changes);
-        if let (Some(pattern), Some(matches)) = (pattern, beat.matches.clone())
+        metadata.client_id = heartbeat.client_id.clone();
+        metadata.client_host = heartbeat.client_host.clone();
+        metadata.classic = None;
+        let pattern = metadata.pattern.clone();
+        let mut subscribes = self.set_metadata(id, metadata, changes);
+        if let (Some(pattern), Some(matches)) = (pattern, heartbeat.matches.clone())
             && self.put_matches(&pattern, matches, changes)
         {
             // Topics may have changed since they were looked for.
@@ -99,20 +100,20 @@ impl ConsumerGroup {
     }
 
     /// True if the member reads other topics than before.
-    pub(super) fn set_profile(
+    pub(super) fn set_metadata(
         &mut self,
         id: &StrBytes,
-        profile: Profile,
+        metadata: MemberMetadata,
         changes: &mut Changes,
     ) -> bool {
         let Some(member) = self.members.get_mut(id) else { return false };
-        if profile == member.profile {
+        if metadata == member.metadata {
             return false;
         }
-        changes.push((About::Profile(id.clone()), Some(profile.write())));
-        let before = std::mem::replace(&mut member.profile, profile);
-        let subscribes = before.topics != member.profile.topics;
-        if before.pattern == member.profile.pattern {
+        changes.push((RecordKey::Member(id.clone()), Some(metadata.write())));
+        let before = std::mem::replace(&mut member.metadata, metadata);
+        let subscribes = before.topics != member.metadata.topics;
+        if before.pattern == member.metadata.pattern {
             return subscribes;
         }
         self.drop_unused_patterns(changes);
@@ -125,30 +126,34 @@ impl ConsumerGroup {
         id: &StrBytes,
         instance: Option<&StrBytes>,
         epoch: i32,
-        around: &Around<'_>,
+        context: &GroupContext<'_>,
     ) -> Result<Changes, Refusal> {
         self.members.find(id, instance)?;
         Ok(match epoch {
-            AWAY => self.members.set_away(id),
-            _ => self.remove(std::slice::from_ref(id), around),
+            STATIC_LEAVE => self.members.leave_temporarily(id),
+            _ => self.remove(std::slice::from_ref(id), context),
         })
     }
 
     /// Takes members out. What they had is free.
-    pub(in crate::groups) fn remove(&mut self, ids: &[StrBytes], around: &Around<'_>) -> Changes {
+    pub(in crate::groups) fn remove(
+        &mut self,
+        ids: &[StrBytes],
+        context: &GroupContext<'_>,
+    ) -> Changes {
         let mut changes = Changes::new();
         for id in ids {
             self.members.take_out(id, &mut changes);
         }
         if !changes.is_empty() {
             self.drop_unused_patterns(&mut changes);
-            self.follow_topics(true, around, &mut changes);
+            self.follow_topics(true, context, &mut changes);
         }
         changes
     }
 
     /// Gives up members that were silent for too long, or have not given back what others wait for.
-    pub(in crate::groups) fn tick(&mut self, around: &Around<'_>) -> Changes {
-        self.remove(&self.members.expired(around.now.steady_ms), around)
+    pub(in crate::groups) fn tick(&mut self, context: &GroupContext<'_>) -> Changes {
+        self.remove(&self.members.expired(context.now.steady_ms), context)
     }
 }

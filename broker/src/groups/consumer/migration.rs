@@ -2,74 +2,79 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::turn::{Moving, MovingMember};
+use super::super::handlers::{MigratingGroup, MigratingMember};
 use super::classic_members::{read, write_assignment};
-use super::member::{ClassicMember, Current, Held, Member, Parts, Profile};
+use super::member::{
+    Assignment, AssignmentEpochs, ClassicMember, CurrentAssignment, Member, MemberMetadata,
+};
 use super::records::{GroupValue, TargetEpoch};
-use super::{Around, ConsumerGroup};
-use crate::groups::modern::State;
+use super::{ConsumerGroup, GroupContext};
+use crate::groups::modern::MemberState;
 use loglane_protocol::messages::ConsumerProtocolAssignment;
 
 impl ConsumerGroup {
     /// True if nobody in it speaks the consumer protocol.
     pub(in crate::groups) fn is_classic(&self) -> bool {
-        self.members.values().all(|member| member.profile.classic.is_some())
+        self.members.values().all(|member| member.metadata.classic.is_some())
     }
 
     /// Everybody keeps what it has until it joins again. `None` if somebody does not speak as consumers do.
-    pub(in crate::groups) fn from_moving(
-        moving: Moving,
-        around: &Around<'_>,
+    pub(in crate::groups) fn from_migrating(
+        migrating: MigratingGroup,
+        context: &GroupContext<'_>,
     ) -> Option<ConsumerGroup> {
-        let epoch = moving.generation;
+        let epoch = migrating.generation;
         let mut group = ConsumerGroup {
             value: GroupValue { epoch, topics_hash: 0 },
             target: TargetEpoch { epoch, made_ms: 0 },
             ..ConsumerGroup::default()
         };
-        for (id, moving) in moving.members {
-            group.members.insert(id, member(moving, epoch, around)?);
+        for (id, migrating) in migrating.members {
+            group.members.insert(id, member(migrating, epoch, context)?);
         }
         Some(group)
     }
 
-    pub(in crate::groups) fn moving(&self, around: &Around<'_>) -> Moving {
+    pub(in crate::groups) fn migrating(&self, context: &GroupContext<'_>) -> MigratingGroup {
         let members = self.members.iter().filter_map(|(id, member)| {
-            let profile = &member.profile;
-            let classic = profile.classic.as_ref()?;
-            let moving = MovingMember {
-                instance: profile.instance.clone(),
-                client_id: profile.client_id.clone(),
-                client_host: profile.client_host.clone(),
-                rebalance_timeout_ms: profile.rebalance_timeout_ms,
+            let metadata = &member.metadata;
+            let classic = metadata.classic.as_ref()?;
+            let migrating = MigratingMember {
+                instance: metadata.instance.clone(),
+                client_id: metadata.client_id.clone(),
+                client_host: metadata.client_host.clone(),
+                rebalance_timeout_ms: metadata.rebalance_timeout_ms,
                 session_timeout_ms: classic.session_timeout_ms,
                 protocols: classic.protocols.clone(),
-                assignment: write_assignment(&member.target, classic, around),
+                assignment: write_assignment(&member.target, classic, context),
             };
-            Some((id.clone(), moving))
+            Some((id.clone(), migrating))
         });
         // The one that most of them know: who names it is told to join again, and keeps its partitions until then.
         let epochs = self.members.values().map(|member| member.current.epoch);
-        Moving { generation: epochs.max().unwrap_or_default().max(0), members: members.collect() }
+        MigratingGroup {
+            generation: epochs.max().unwrap_or_default().max(0),
+            members: members.collect(),
+        }
     }
 }
 
-fn member(moving: MovingMember, epoch: i32, around: &Around<'_>) -> Option<Member> {
+fn member(migrating: MigratingMember, epoch: i32, context: &GroupContext<'_>) -> Option<Member> {
     let classic = ClassicMember {
-        session_timeout_ms: moving.session_timeout_ms,
-        protocols: moving.protocols,
+        session_timeout_ms: migrating.session_timeout_ms,
+        protocols: migrating.protocols,
     };
     let subscription = classic.subscription()?;
-    let mut target = Parts::new();
+    let mut target = Assignment::new();
     // It is empty until the first rebalance is complete.
-    if !moving.assignment.is_empty() {
-        let assignment: ConsumerProtocolAssignment = read(&moving.assignment)?;
+    if !migrating.assignment.is_empty() {
+        let assignment: ConsumerProtocolAssignment = read(&migrating.assignment)?;
         // An assignor of the application has written this, and the consumer protocol has no place for it.
         if assignment.user_data.is_some_and(|data| !data.is_empty()) {
             return None;
         }
         for topic in assignment.assigned_partitions {
-            if let Some((id, _)) = (around.topic)(&topic.topic) {
+            if let Some((id, _)) = (context.topic)(&topic.topic) {
                 target.entry(id).or_default().extend(topic.partitions);
             }
         }
@@ -77,24 +82,24 @@ fn member(moving: MovingMember, epoch: i32, around: &Around<'_>) -> Option<Membe
     let assigned = target.iter().map(|(topic, partitions)| {
         (*topic, partitions.iter().map(|partition| (*partition, epoch)).collect())
     });
-    let current = Current {
+    let current = CurrentAssignment {
         epoch,
         previous_epoch: epoch,
-        state: State::Stable,
+        state: MemberState::Stable,
         assigned: assigned.collect(),
-        revoking: Held::new(),
+        revoking: AssignmentEpochs::new(),
     };
     let own = super::super::own;
-    let session_due_ms = around.now.steady_ms + i64::from(classic.session_timeout_ms);
-    let profile = Profile {
-        instance: moving.instance,
+    let session_due_ms = context.now.steady_ms + i64::from(classic.session_timeout_ms);
+    let metadata = MemberMetadata {
+        instance: migrating.instance,
         rack: subscription.rack_id.as_ref().map(own),
-        client_id: moving.client_id,
-        client_host: moving.client_host,
+        client_id: migrating.client_id,
+        client_host: migrating.client_host,
         topics: subscription.topics.iter().map(own).collect(),
-        rebalance_timeout_ms: moving.rebalance_timeout_ms,
+        rebalance_timeout_ms: migrating.rebalance_timeout_ms,
         classic: Some(classic),
-        ..Profile::default()
+        ..MemberMetadata::default()
     };
-    Some(Member { profile, current, target, session_due_ms, ..Member::default() })
+    Some(Member { metadata, current, target, session_due_ms, ..Member::default() })
 }

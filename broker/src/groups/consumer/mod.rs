@@ -25,25 +25,27 @@ mod replay;
 mod topics;
 
 pub(crate) use patterns::matching;
-pub(super) use records::About;
 pub(crate) use records::Matches;
+pub(super) use records::RecordKey;
 
 use super::Code;
-use super::modern::{Members, Protocol as _, State, parts_of, unknown};
+use super::modern::{MemberState, Members, Protocol as _, unknown, without_epochs};
 use crate::clock::Now;
 use crate::configs::Assignor;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
-use loglane_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
+use loglane_protocol::messages::consumer_group_heartbeat_response::{
+    Assignment as WireAssignment, TopicPartitions,
+};
 use loglane_protocol::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicName,
 };
-use member::{Current, Member, Parts, Profile};
+use member::{Assignment, CurrentAssignment, Member, MemberMetadata};
 use records::{GroupValue, TargetEpoch};
 use std::collections::BTreeMap;
 
 /// Records to write.
-pub(super) type Changes = super::recorded::Changes<About>;
+pub(super) type Changes = super::recorded::Changes<RecordKey>;
 
 /// Why a request fails: a code for the client, and a sentence for who reads its log.
 #[derive(Debug)]
@@ -74,7 +76,7 @@ impl From<Code> for Refusal {
 }
 
 /// What is around a group.
-pub(super) struct Around<'a> {
+pub(super) struct GroupContext<'a> {
     pub(super) now: Now,
     pub(super) session_timeout_ms: i64,
     pub(super) heartbeat_interval_ms: i32,
@@ -90,7 +92,7 @@ pub(super) struct Around<'a> {
 }
 
 /// A heartbeat, and who sends it.
-pub(super) struct Beat<'a> {
+pub(super) struct Heartbeat<'a> {
     pub(super) request: &'a ConsumerGroupHeartbeatRequest,
     pub(super) client_id: StrBytes,
     pub(super) client_host: StrBytes,
@@ -104,7 +106,7 @@ pub(super) struct Beat<'a> {
 pub(crate) struct ConsumerGroup {
     value: GroupValue,
     target: TargetEpoch,
-    pub(super) members: Members<Profile>,
+    pub(super) members: Members<MemberMetadata>,
     /// The regular expressions of its members.
     patterns: BTreeMap<StrBytes, Matches>,
     /// The version of topics for which it was last looked whether they have changed.
@@ -119,56 +121,56 @@ impl ConsumerGroup {
     /// A member joins, or says that it is there and what it has.
     pub(super) fn heartbeat(
         &mut self,
-        beat: &Beat<'_>,
-        around: &Around<'_>,
+        heartbeat: &Heartbeat<'_>,
+        context: &GroupContext<'_>,
     ) -> Result<(ConsumerGroupHeartbeatResponse, Changes), Refusal> {
-        let request = beat.request;
+        let request = heartbeat.request;
         let owned = request.topic_partitions.as_ref().map(|topics| {
             let topics = topics.iter();
-            let parts = topics.map(|topic| (topic.topic_id, topic.partitions.iter().copied()));
-            parts.map(|(id, partitions)| (id, partitions.collect())).collect::<Parts>()
+            let assignment = topics.map(|topic| (topic.topic_id, topic.partitions.iter().copied()));
+            assignment.map(|(id, partitions)| (id, partitions.collect())).collect::<Assignment>()
         });
         let mut changes = Changes::new();
-        let id = self.admit(beat, owned.as_ref(), around, &mut changes)?;
+        let id = self.admit(heartbeat, owned.as_ref(), context, &mut changes)?;
         let before = self.members.get(&id).map(|member| member.current.clone());
-        let subscribes = self.update_profile(&id, beat, &mut changes);
-        self.go_on(&id, subscribes, owned.as_ref(), around, &mut changes);
+        let subscribes = self.update_metadata(&id, heartbeat, &mut changes);
+        self.reconcile(&id, subscribes, owned.as_ref(), context, &mut changes);
 
         let Some(member) = self.members.get_mut(&id) else { return Err(unknown(&id)) };
-        member.renew(around.now.steady_ms, around.session_timeout_ms);
-        if member.current.state != State::Unrevoked {
-            member.act_due_ms = None;
+        member.renew(context.now.steady_ms, context.session_timeout_ms);
+        if member.current.state != MemberState::Unrevoked {
+            member.rebalance_deadline_ms = None;
         }
         let current = &member.current;
-        let says_all = request.rebalance_timeout_ms != -1
+        let is_full_request = request.rebalance_timeout_ms != -1
             && owned.is_some()
             && (request.subscribed_topic_names.is_some()
                 || request.subscribed_topic_regex.is_some());
         // A member with its previous epoch has missed an answer.
         let is_new = before.is_none_or(|before| {
             before.epoch != request.member_epoch
-                || parts_of(&before.assigned) != parts_of(&current.assigned)
+                || without_epochs(&before.assigned) != without_epochs(&current.assigned)
         });
-        let tells_parts = request.member_epoch == 0 || says_all || is_new;
+        let sends_assignment = request.member_epoch == 0 || is_full_request || is_new;
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(id))
             .with_member_epoch(current.epoch)
-            .with_heartbeat_interval_ms(around.heartbeat_interval_ms)
-            .with_assignment(tells_parts.then(|| assignment(current)));
+            .with_heartbeat_interval_ms(context.heartbeat_interval_ms)
+            .with_assignment(sends_assignment.then(|| assignment(current)));
         Ok((response, changes))
     }
 
     /// Brings the group up to date, and then the member as far as it can get.
-    fn go_on(
+    fn reconcile(
         &mut self,
         id: &StrBytes,
         subscribes: bool,
-        owned: Option<&Parts>,
-        around: &Around<'_>,
+        owned: Option<&Assignment>,
+        context: &GroupContext<'_>,
         changes: &mut Changes,
     ) {
-        self.follow_topics(subscribes, around, changes);
-        self.share_out(around, changes);
+        self.follow_topics(subscribes, context, changes);
+        self.update_targets(context, changes);
         let owns = |_: &Member, other: &Member, topic: &Uuid, partition| {
             other.current.since(topic, partition).is_some()
         };
@@ -176,33 +178,36 @@ impl ConsumerGroup {
             id,
             (self.target.epoch, None),
             owned,
-            around.now.steady_ms,
+            context.now.steady_ms,
             owns,
         ));
     }
 
     /// Gives each member its target, if the group has changed since the last time.
-    fn share_out(&mut self, around: &Around<'_>, changes: &mut Changes) {
+    fn update_targets(&mut self, context: &GroupContext<'_>, changes: &mut Changes) {
         if self.target.epoch >= self.value.epoch {
             return;
         }
-        let (readers, counts) = self.readers(around);
-        let targets = self.assignor(around.assignors).assign(&readers, &counts);
-        drop(readers);
+        let (subscribers, counts) = self.subscribers(context);
+        let targets = self.assignor(context.assignors).assign(&subscribers, &counts);
+        drop(subscribers);
         for ((id, member), target) in self.members.iter_mut().zip(targets) {
             if member.target != target {
-                changes.push((About::Target(id.clone()), Some(Profile::write_target(&target))));
+                changes.push((
+                    RecordKey::Target(id.clone()),
+                    Some(MemberMetadata::write_target(&target)),
+                ));
                 member.target = target;
             }
         }
-        self.target = TargetEpoch { epoch: self.value.epoch, made_ms: around.now.date_ms };
-        changes.push((About::TargetEpoch, Some(self.target.write())));
+        self.target = TargetEpoch { epoch: self.value.epoch, made_ms: context.now.date_ms };
+        changes.push((RecordKey::TargetEpoch, Some(self.target.write())));
     }
 
     /// The way to share out partitions that most members ask for, of those that there are.
     fn assignor(&self, known: &[Assignor]) -> Assignor {
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
-        for name in self.members.values().filter_map(|member| member.profile.assignor.as_ref()) {
+        for name in self.members.values().filter_map(|member| member.metadata.assignor.as_ref()) {
             *votes.entry(name).or_default() += 1;
         }
         let votes =
@@ -213,12 +218,12 @@ impl ConsumerGroup {
     }
 }
 
-fn assignment(current: &Current) -> Assignment {
+fn assignment(current: &CurrentAssignment) -> WireAssignment {
     let topics = current.assigned.iter().map(|(topic, partitions)| {
-        let parts = TopicPartitions::default().with_topic_id(*topic);
-        parts.with_partitions(partitions.keys().copied().collect())
+        let assignment = TopicPartitions::default().with_topic_id(*topic);
+        assignment.with_partitions(partitions.keys().copied().collect())
     });
-    Assignment::default().with_topic_partitions(topics.collect())
+    WireAssignment::default().with_topic_partitions(topics.collect())
 }
 
 #[cfg(test)]
@@ -233,12 +238,12 @@ mod tests {
     #[derive(Default)]
     struct World {
         group: ConsumerGroup,
-        log: BTreeMap<About, Bytes>,
+        log: BTreeMap<RecordKey, Bytes>,
         topics: BTreeMap<String, (Uuid, i32)>,
         version: u64,
         now_ms: i64,
         /// What each client thinks: its epoch and its partitions.
-        clients: BTreeMap<&'static str, (i32, Parts)>,
+        clients: BTreeMap<&'static str, (i32, Assignment)>,
     }
 
     fn text(text: &str) -> StrBytes {
@@ -269,8 +274,8 @@ mod tests {
             self.version += 1;
         }
 
-        fn run<T>(&mut self, task: impl FnOnce(&mut ConsumerGroup, &Around<'_>) -> T) -> T {
-            let around = Around {
+        fn run<T>(&mut self, task: impl FnOnce(&mut ConsumerGroup, &GroupContext<'_>) -> T) -> T {
+            let context = GroupContext {
                 now: Now { steady_ms: self.now_ms, date_ms: 1_767_225_600_000 + self.now_ms },
                 session_timeout_ms: 45_000,
                 heartbeat_interval_ms: 5_000,
@@ -284,28 +289,28 @@ mod tests {
                     found.map(|(name, _)| TopicName(text(name)))
                 },
             };
-            task(&mut self.group, &around)
+            task(&mut self.group, &context)
         }
 
         fn write(&mut self, changes: Changes) {
-            for (about, value) in changes {
+            for (record, value) in changes {
                 match value {
-                    Some(value) => drop(self.log.insert(about, value)),
-                    None => drop(self.log.remove(&about)),
+                    Some(value) => drop(self.log.insert(record, value)),
+                    None => drop(self.log.remove(&record)),
                 }
             }
             let mut loaded = ConsumerGroup::default();
-            for (about, value) in &self.log {
-                loaded.replay(about.clone(), Some(value)).unwrap();
+            for (record, value) in &self.log {
+                loaded.replay(record.clone(), Some(value)).unwrap();
             }
             assert_eq!(loaded.all(), self.group.all(), "the log has all of the group");
         }
 
         fn ask(&mut self, request: &ConsumerGroupHeartbeatRequest) -> Result<i32, Code> {
             let (client_id, client_host, new_id) = (text("c"), text("/h"), text("new"));
-            let beat = Beat { request, client_id, client_host, new_id, matches: None };
-            let beaten = self.run(|group, around| group.heartbeat(&beat, around));
-            let (response, changes) = beaten.map_err(|refusal| refusal.code)?;
+            let heartbeat = Heartbeat { request, client_id, client_host, new_id, matches: None };
+            let result = self.run(|group, context| group.heartbeat(&heartbeat, context));
+            let (response, changes) = result.map_err(|refusal| refusal.code)?;
             self.write(changes);
             let client = self.clients.iter_mut().find(|(id, _)| **id == request.member_id.as_str());
             if let Some((_, client)) = client {
@@ -321,14 +326,14 @@ mod tests {
         }
 
         fn join(&mut self, id: &'static str, topics: &[&str]) -> Result<i32, Code> {
-            self.clients.insert(id, (0, Parts::new()));
+            self.clients.insert(id, (0, Assignment::new()));
             self.ask(&joins(id, "", topics))
         }
 
         /// The client says what it has, as it does after each change.
-        fn beat(&mut self, id: &'static str) -> Result<i32, Code> {
-            let (epoch, parts) = self.clients[id].clone();
-            let parts = parts.into_iter().map(|(topic, partitions)| {
+        fn heartbeat(&mut self, id: &'static str) -> Result<i32, Code> {
+            let (epoch, assignment) = self.clients[id].clone();
+            let assignment = assignment.into_iter().map(|(topic, partitions)| {
                 let owned = Owned::default().with_topic_id(topic);
                 owned.with_partitions(partitions.into_iter().collect())
             });
@@ -336,28 +341,28 @@ mod tests {
                 .with_member_id(text(id))
                 .with_member_epoch(epoch)
                 .with_rebalance_timeout_ms(-1)
-                .with_topic_partitions(Some(parts.collect()));
-            let beaten = self.ask(&request);
+                .with_topic_partitions(Some(assignment.collect()));
+            let result = self.ask(&request);
             let mut owned = BTreeSet::new();
-            for (id, (_, parts)) in &self.clients {
-                for (topic, partitions) in parts {
+            for (id, (_, assignment)) in &self.clients {
+                for (topic, partitions) in assignment {
                     for partition in partitions {
                         assert!(owned.insert((*topic, *partition)), "{id} shares {partition}");
                     }
                 }
             }
-            beaten
+            result
         }
 
         /// Heartbeats until nothing changes any more.
         fn settle(&mut self) -> Vec<usize> {
             for _ in 0..10 {
                 let ids: Vec<_> = self.clients.keys().copied().collect();
-                ids.into_iter().for_each(|id| assert!(self.beat(id).is_ok()));
+                ids.into_iter().for_each(|id| assert!(self.heartbeat(id).is_ok()));
             }
             assert_eq!(self.group.state(), "Stable");
             let clients = self.clients.values();
-            clients.map(|(_, parts)| parts.values().map(BTreeSet::len).sum()).collect()
+            clients.map(|(_, assignment)| assignment.values().map(BTreeSet::len).sum()).collect()
         }
     }
 
@@ -370,10 +375,10 @@ mod tests {
         assert!(world.clients["b"].1.is_empty());
         assert_eq!(world.group.state(), "Reconciling");
         // It is told to give back, and stays in its epoch until it has.
-        assert_eq!(world.beat("a"), Ok(2));
-        assert_eq!(world.beat("b"), Ok(3));
+        assert_eq!(world.heartbeat("a"), Ok(2));
+        assert_eq!(world.heartbeat("b"), Ok(3));
         assert!(world.clients["b"].1.is_empty());
-        assert_eq!(world.beat("a"), Ok(3));
+        assert_eq!(world.heartbeat("a"), Ok(3));
         assert_eq!(world.settle(), [3, 3]);
         assert_eq!(world.join("c", &["t"]), Ok(4));
         assert_eq!(world.settle(), [2, 2, 2]);
@@ -386,12 +391,12 @@ mod tests {
         world.join("a", &["t"]).unwrap();
         world.now_ms = 10_000;
         world.join("b", &["t"]).unwrap();
-        world.beat("a").unwrap();
+        world.heartbeat("a").unwrap();
         assert_eq!(world.group.members.next_due_ms(), Some(30_000));
         world.now_ms = 30_000;
         let changes = world.run(ConsumerGroup::tick);
         world.write(changes);
-        assert_eq!(world.beat("a"), Err(Code::UnknownMemberId));
+        assert_eq!(world.heartbeat("a"), Err(Code::UnknownMemberId));
         world.clients.remove("a");
         assert_eq!(world.settle(), [4]);
         world.now_ms = 75_000;
@@ -405,13 +410,13 @@ mod tests {
         let mut world = World::new(&[("t", 4)]);
         world.join("a", &["t"]).unwrap();
         world.join("b", &["t"]).unwrap();
-        world.beat("a").unwrap();
+        world.heartbeat("a").unwrap();
         let before = world.clients["a"].clone();
-        assert_eq!(world.beat("a"), Ok(3));
+        assert_eq!(world.heartbeat("a"), Ok(3));
         world.clients.insert("a", before);
-        assert_eq!(world.beat("a"), Ok(3));
+        assert_eq!(world.heartbeat("a"), Ok(3));
         world.clients.get_mut("a").unwrap().0 = 7;
-        assert_eq!(world.beat("a"), Err(Code::FencedMemberEpoch));
+        assert_eq!(world.heartbeat("a"), Err(Code::FencedMemberEpoch));
         assert_eq!(world.join("a", &["t"]), Ok(3));
         assert_eq!(world.settle(), [2, 2]);
         assert_eq!(world.group.members.check_fetch(&text("a"), 3), Ok(()));
@@ -425,7 +430,7 @@ mod tests {
         world.join("a", &["t"]).unwrap();
         world.topic("t", 4);
         let before = world.clients["a"].clone();
-        world.beat("a").unwrap();
+        world.heartbeat("a").unwrap();
         world.clients.insert("a", before);
         assert_eq!(world.settle(), [4]);
     }
@@ -448,17 +453,18 @@ mod tests {
     #[test]
     fn a_static_member_comes_back_to_what_it_had() {
         let mut world = World::new(&[("t", 4)]);
-        world.clients.insert("a", (0, Parts::new()));
+        world.clients.insert("a", (0, Assignment::new()));
         world.ask(&joins("a", "x", &["t"])).unwrap();
         world.join("b", &["t"]).unwrap();
         world.settle();
         assert_eq!(world.ask(&joins("c", "x", &["t"])), Err(Code::UnreleasedInstanceId));
-        let left = world.run(|group, around| group.leave(&text("a"), Some(&text("x")), -2, around));
+        let left =
+            world.run(|group, context| group.leave(&text("a"), Some(&text("x")), -2, context));
         world.write(left.unwrap());
-        let (_, parts) = world.clients.remove("a").unwrap();
-        world.clients.insert("c", (0, Parts::new()));
+        let (_, assignment) = world.clients.remove("a").unwrap();
+        world.clients.insert("c", (0, Assignment::new()));
         let epoch = world.ask(&joins("c", "x", &["t"]));
-        assert_eq!((epoch, &world.clients["c"].1), (Ok(3), &parts));
+        assert_eq!((epoch, &world.clients["c"].1), (Ok(3), &assignment));
         let old = joins("a", "x", &["t"]).with_member_epoch(3);
         assert_eq!(world.ask(&old), Err(Code::FencedInstanceId));
     }

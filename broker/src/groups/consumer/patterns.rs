@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{About, Around, Changes, ConsumerGroup, Matches};
+use super::{Changes, ConsumerGroup, GroupContext, Matches, RecordKey};
 use crate::security::{Access, Operation};
 use crate::topics::Topics;
 use loglane_protocol::StrBytes;
@@ -71,7 +71,7 @@ impl ConsumerGroup {
     pub(in crate::groups) fn matched(
         &mut self,
         found: Vec<(StrBytes, Matches)>,
-        around: &Around<'_>,
+        context: &GroupContext<'_>,
     ) -> Changes {
         let mut changes = Changes::new();
         let mut has_changed = false;
@@ -80,7 +80,7 @@ impl ConsumerGroup {
                 has_changed |= self.put_matches(&pattern, matches, &mut changes);
             }
         }
-        self.follow_topics(has_changed, around, &mut changes);
+        self.follow_topics(has_changed, context, &mut changes);
         changes
     }
 
@@ -94,7 +94,7 @@ impl ConsumerGroup {
         if self.patterns.get(pattern).is_some_and(|known| known.topics == matches.topics) {
             return false;
         }
-        changes.push((About::Pattern(pattern.clone()), Some(matches.write())));
+        changes.push((RecordKey::Pattern(pattern.clone()), Some(matches.write())));
         self.patterns.insert(pattern.clone(), matches);
         true
     }
@@ -104,12 +104,12 @@ impl ConsumerGroup {
         if self.patterns.is_empty() {
             return;
         }
-        let used = self.members.values().filter_map(|member| member.profile.pattern.as_ref());
+        let used = self.members.values().filter_map(|member| member.metadata.pattern.as_ref());
         let used: BTreeSet<_> = used.collect();
         self.patterns.retain(|pattern, _| {
             let is_used = used.contains(pattern);
             if !is_used {
-                changes.push((About::Pattern(pattern.clone()), None));
+                changes.push((RecordKey::Pattern(pattern.clone()), None));
             }
             is_used
         });

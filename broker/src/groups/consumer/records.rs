@@ -13,10 +13,12 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::recorded::{Subject, write};
-use super::member::{ClassicMember, Current, Held, Parts, Profile};
+use super::super::recorded::{GroupRecordKey, write};
+use super::member::{
+    Assignment, AssignmentEpochs, ClassicMember, CurrentAssignment, MemberMetadata,
+};
 use crate::coordinator::read_value;
-use crate::groups::modern::{Protocol, State, with_epochs};
+use crate::groups::modern::{MemberState, Protocol, with_epochs};
 use bytes::Bytes;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
@@ -34,11 +36,11 @@ use std::collections::BTreeSet;
 
 /// What a record of a consumer group is about.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(in crate::groups) enum About {
+pub(in crate::groups) enum RecordKey {
     Group,
     /// What versions before 4.1 wrote.
     OldTopics,
-    Profile(StrBytes),
+    Member(StrBytes),
     TargetEpoch,
     Target(StrBytes),
     Current(StrBytes),
@@ -66,29 +68,29 @@ pub(crate) struct Matches {
     pub(in crate::groups) found_ms: i64,
 }
 
-impl Subject for About {
-    fn new(kind: i16, part: Option<StrBytes>) -> Option<About> {
+impl GroupRecordKey for RecordKey {
+    fn new(kind: i16, suffix: Option<StrBytes>) -> Option<RecordKey> {
         Some(match kind {
-            3 => About::Group,
-            4 => About::OldTopics,
-            5 => About::Profile(part?),
-            6 => About::TargetEpoch,
-            7 => About::Target(part?),
-            8 => About::Current(part?),
-            16 => About::Pattern(part?),
+            3 => RecordKey::Group,
+            4 => RecordKey::OldTopics,
+            5 => RecordKey::Member(suffix?),
+            6 => RecordKey::TargetEpoch,
+            7 => RecordKey::Target(suffix?),
+            8 => RecordKey::Current(suffix?),
+            16 => RecordKey::Pattern(suffix?),
             _ => return None,
         })
     }
 
-    fn parts(&self) -> (i16, Option<&StrBytes>) {
+    fn fields(&self) -> (i16, Option<&StrBytes>) {
         match self {
-            About::Group => (3, None),
-            About::OldTopics => (4, None),
-            About::Profile(member) => (5, Some(member)),
-            About::TargetEpoch => (6, None),
-            About::Target(member) => (7, Some(member)),
-            About::Current(member) => (8, Some(member)),
-            About::Pattern(pattern) => (16, Some(pattern)),
+            RecordKey::Group => (3, None),
+            RecordKey::OldTopics => (4, None),
+            RecordKey::Member(member) => (5, Some(member)),
+            RecordKey::TargetEpoch => (6, None),
+            RecordKey::Target(member) => (7, Some(member)),
+            RecordKey::Current(member) => (8, Some(member)),
+            RecordKey::Pattern(pattern) => (16, Some(pattern)),
         }
     }
 }
@@ -135,10 +137,10 @@ impl Matches {
     }
 }
 
-impl Profile {
-    pub(super) fn read(value: &[u8]) -> Option<Profile> {
+impl MemberMetadata {
+    pub(super) fn read(value: &[u8]) -> Option<MemberMetadata> {
         let value: ConsumerGroupMemberMetadataValue = read_value(value)?;
-        Some(Profile {
+        Some(MemberMetadata {
             instance: value.instance_id,
             rack: value.rack_id,
             client_id: value.client_id,
@@ -156,10 +158,11 @@ impl Profile {
     }
 }
 
-impl Protocol for Profile {
+impl Protocol for MemberMetadata {
     type Key = Uuid;
-    type About = About;
-    const RECORDS: [fn(StrBytes) -> About; 3] = [About::Profile, About::Target, About::Current];
+    type RecordKey = RecordKey;
+    const RECORDS: [fn(StrBytes) -> RecordKey; 3] =
+        [RecordKey::Member, RecordKey::Target, RecordKey::Current];
 
     fn write(&self) -> Bytes {
         write(&ConsumerGroupMemberMetadataValue {
@@ -175,7 +178,7 @@ impl Protocol for Profile {
         })
     }
 
-    fn write_target(target: &Parts) -> Bytes {
+    fn write_target(target: &Assignment) -> Bytes {
         let topics = target.iter().map(|(topic, partitions)| TopicPartition {
             topic_id: *topic,
             partitions: partitions.iter().copied().collect(),
@@ -183,7 +186,7 @@ impl Protocol for Profile {
         write(&ConsumerGroupTargetAssignmentMemberValue { topic_partitions: topics.collect() })
     }
 
-    fn write_current(current: &Current) -> Bytes {
+    fn write_current(current: &CurrentAssignment) -> Bytes {
         write(&ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: current.epoch,
             previous_member_epoch: current.previous_epoch,
@@ -226,28 +229,28 @@ impl ClassicMember {
     }
 }
 
-pub(super) fn read_target(value: &[u8]) -> Option<Parts> {
+pub(super) fn read_target(value: &[u8]) -> Option<Assignment> {
     let value: ConsumerGroupTargetAssignmentMemberValue = read_value(value)?;
     let topics = value.topic_partitions.into_iter();
     Some(topics.map(|topic| (topic.topic_id, topic.partitions.into_iter().collect())).collect())
 }
 
-pub(super) fn read_current(value: &[u8]) -> Option<Current> {
+pub(super) fn read_current(value: &[u8]) -> Option<CurrentAssignment> {
     let value: ConsumerGroupCurrentMemberAssignmentValue = read_value(value)?;
     let epoch = value.member_epoch;
     let held = |topic: &TopicPartitions| {
         (topic.topic_id, with_epochs(&topic.partitions, topic.assignment_epochs.as_deref(), epoch))
     };
-    Some(Current {
+    Some(CurrentAssignment {
         epoch,
         previous_epoch: value.previous_member_epoch,
-        state: State::from_code(value.state)?,
+        state: MemberState::from_code(value.state)?,
         assigned: value.assigned_partitions.iter().map(held).collect(),
         revoking: value.partitions_pending_revocation.iter().map(held).collect(),
     })
 }
 
-fn from_held(held: &Held) -> Vec<TopicPartitions> {
+fn from_held(held: &AssignmentEpochs) -> Vec<TopicPartitions> {
     let topics = held.iter().map(|(topic, partitions)| TopicPartitions {
         topic_id: *topic,
         partitions: partitions.keys().copied().collect(),
@@ -282,22 +285,22 @@ mod tests {
         let epoch = TargetEpoch { epoch: 7, made_ms: 9 };
         assert_eq!(TargetEpoch::read(&bytes(TARGET_EPOCH)), Some(epoch));
         assert_eq!(epoch.write(), bytes(TARGET_EPOCH));
-        let target = Parts::from([(topic, [0, 3].into())]);
+        let target = Assignment::from([(topic, [0, 3].into())]);
         assert_eq!(read_target(&bytes(TARGET)), Some(target.clone()));
-        assert_eq!(Profile::write_target(&target), bytes(TARGET));
-        let current = Current {
+        assert_eq!(MemberMetadata::write_target(&target), bytes(TARGET));
+        let current = CurrentAssignment {
             epoch: 7,
             previous_epoch: 6,
-            state: State::Unrevoked,
-            assigned: Held::from([(topic, [(0, 5), (3, 7)].into())]),
-            revoking: Held::new(),
+            state: MemberState::Unrevoked,
+            assigned: AssignmentEpochs::from([(topic, [(0, 5), (3, 7)].into())]),
+            revoking: AssignmentEpochs::new(),
         };
         assert_eq!(read_current(&bytes(CURRENT)), Some(current.clone()));
-        assert_eq!(Profile::write_current(&current), bytes(CURRENT));
+        assert_eq!(MemberMetadata::write_current(&current), bytes(CURRENT));
         let matches = Matches { topics: ["a".into(), "b".into()].into(), found_ms: 9 };
         assert_eq!(Matches::read(&bytes(PATTERN)), Some(matches.clone()));
         assert_eq!(matches.write(), bytes(PATTERN));
-        let mut profile = Profile {
+        let mut metadata = MemberMetadata {
             instance: Some("i".into()),
             rack: None,
             client_id: "c".into(),
@@ -308,21 +311,21 @@ mod tests {
             assignor: None,
             classic: None,
         };
-        assert_eq!(Profile::read(&bytes(MEMBER)), Some(profile.clone()));
-        assert_eq!(profile.write(), bytes(MEMBER));
-        assert_eq!(Profile::read(&bytes(UNTAGGED)), Some(profile.clone()));
+        assert_eq!(MemberMetadata::read(&bytes(MEMBER)), Some(metadata.clone()));
+        assert_eq!(metadata.write(), bytes(MEMBER));
+        assert_eq!(MemberMetadata::read(&bytes(UNTAGGED)), Some(metadata.clone()));
         let protocols = vec![("range".into(), Bytes::from_static(&[0, 3]))];
-        profile.classic = Some(ClassicMember { session_timeout_ms: 45_000, protocols });
-        assert_eq!(Profile::read(&bytes(CLASSIC)), Some(profile.clone()));
-        assert_eq!(profile.write(), bytes(CLASSIC));
+        metadata.classic = Some(ClassicMember { session_timeout_ms: 45_000, protocols });
+        assert_eq!(MemberMetadata::read(&bytes(CLASSIC)), Some(metadata.clone()));
+        assert_eq!(metadata.write(), bytes(CLASSIC));
     }
 
     #[test]
     fn keys_are_those_of_kafka_and_cut_records_are_not_read() {
-        assert_eq!(About::Group.key("g"), bytes("0003000167"));
-        assert_eq!(About::Pattern("x".into()).key("g"), bytes("0010000167000178"));
-        assert_eq!(About::Current("m".into()).key("g"), bytes("000800016700016d"));
-        let is_read = |record: &[u8]| Profile::read(record).is_some();
+        assert_eq!(RecordKey::Group.key("g"), bytes("0003000167"));
+        assert_eq!(RecordKey::Pattern("x".into()).key("g"), bytes("0010000167000178"));
+        assert_eq!(RecordKey::Current("m".into()).key("g"), bytes("000800016700016d"));
+        let is_read = |record: &[u8]| MemberMetadata::read(record).is_some();
         let is_cut_read = |record: &str| {
             let record = bytes(record);
             (0..record.len()).any(|length| is_read(&record[..length]))

@@ -8,7 +8,10 @@
 
 mod reconcile;
 
-pub(super) use reconcile::{Current, Held, Parts, State, holds, pairs, parts_of, with_epochs};
+pub(super) use reconcile::{
+    Assignment, AssignmentEpochs, CurrentAssignment, MemberState, holds, pairs, with_epochs,
+    without_epochs,
+};
 
 use super::recorded::Changes;
 use super::{Code, Committer, Refusal};
@@ -21,19 +24,19 @@ use std::ops::{Deref, DerefMut};
 /// The member epoch of a request to join.
 pub(super) const JOIN: i32 = 0;
 /// The member epoch of a static member that has left and may come back.
-pub(super) const AWAY: i32 = -2;
+pub(super) const STATIC_LEAVE: i32 = -2;
 
 /// The metadata of a member, which stands for its protocol.
 pub(super) trait Protocol: Default + Debug + Sized {
     /// What the assigned partitions are of.
     type Key: Ord + Clone + Default + Debug;
-    type About;
+    type RecordKey;
     /// The records of a member: its metadata, its target assignment and its current assignment.
-    const RECORDS: [fn(StrBytes) -> Self::About; 3];
+    const RECORDS: [fn(StrBytes) -> Self::RecordKey; 3];
 
     fn write(&self) -> Bytes;
-    fn write_target(target: &Parts<Self::Key>) -> Bytes;
-    fn write_current(current: &Current<Self::Key>) -> Bytes;
+    fn write_target(target: &Assignment<Self::Key>) -> Bytes;
+    fn write_current(current: &CurrentAssignment<Self::Key>) -> Bytes;
     fn instance(&self) -> Option<&StrBytes>;
     fn rebalance_timeout_ms(&self) -> i32;
 
@@ -50,15 +53,15 @@ pub(super) trait Protocol: Default + Debug + Sized {
 
 #[derive(Default, Debug)]
 pub(super) struct Member<P: Protocol> {
-    pub(super) profile: P,
-    pub(super) current: Current<P::Key>,
-    pub(super) target: Parts<P::Key>,
+    pub(super) metadata: P,
+    pub(super) current: CurrentAssignment<P::Key>,
+    pub(super) target: Assignment<P::Key>,
     /// Whether the log has a target for it. A streams group writes an empty one too.
     pub(super) has_target: bool,
     /// When its session expires. The deadlines are not in the log.
     pub(super) session_due_ms: i64,
     /// When its rebalance timeout expires: by then it must have revoked partitions, or have sent JoinGroup or SyncGroup.
-    pub(super) act_due_ms: Option<i64>,
+    pub(super) rebalance_deadline_ms: Option<i64>,
 }
 
 /// The members of a group, by their ids.
@@ -87,22 +90,22 @@ impl<P: Protocol> Member<P> {
     /// Starts its session anew. `session_ms` is the timeout of the group.
     pub(super) fn renew(&mut self, now_ms: i64, session_ms: i64) {
         self.session_due_ms =
-            now_ms + self.profile.classic_session_ms().map_or(session_ms, i64::from);
+            now_ms + self.metadata.classic_session_ms().map_or(session_ms, i64::from);
     }
 
     /// When a rebalance timeout that starts now expires.
     pub(super) fn rebalance_due_ms(&self, now_ms: i64) -> i64 {
-        now_ms + i64::from(self.profile.rebalance_timeout_ms().max(0))
+        now_ms + i64::from(self.metadata.rebalance_timeout_ms().max(0))
     }
 
     /// Runs the rebalance timeout if the member has partitions to revoke, and stops it otherwise.
     fn await_revocation(&mut self, now_ms: i64) {
-        self.act_due_ms =
-            (self.current.state == State::Unrevoked).then(|| self.rebalance_due_ms(now_ms));
+        self.rebalance_deadline_ms =
+            (self.current.state == MemberState::Unrevoked).then(|| self.rebalance_due_ms(now_ms));
     }
 
     fn due_ms(&self) -> i64 {
-        self.act_due_ms.unwrap_or(i64::MAX).min(self.session_due_ms)
+        self.rebalance_deadline_ms.unwrap_or(i64::MAX).min(self.session_due_ms)
     }
 
     /// Fences a heartbeat with another epoch. The previous epoch passes if the member owns only what it is assigned, since the response with
@@ -110,9 +113,9 @@ impl<P: Protocol> Member<P> {
     pub(super) fn check_heartbeat(
         &self,
         epoch: i32,
-        owned: Option<&Parts<P::Key>>,
+        owned: Option<&Assignment<P::Key>>,
     ) -> Result<(), Refusal> {
-        let Current { epoch: own, previous_epoch, assigned, .. } = &self.current;
+        let CurrentAssignment { epoch: own, previous_epoch, assigned, .. } = &self.current;
         let is_subset =
             |owned| pairs(owned).all(|(key, partition)| holds(assigned, key, partition));
         if epoch == *own || epoch < *own && epoch == *previous_epoch && owned.is_some_and(is_subset)
@@ -127,27 +130,27 @@ impl<P: Protocol> Member<P> {
 
     /// The code for a commit or a fetch of offsets with another epoch.
     fn wrong_epoch(&self) -> Code {
-        self.profile
+        self.metadata
             .classic_session_ms()
             .map_or(Code::StaleMemberEpoch, |_| Code::IllegalGeneration)
     }
 
-    fn records(&self, id: &StrBytes) -> impl Iterator<Item = (P::About, Option<Bytes>)> {
+    fn records(&self, id: &StrBytes) -> impl Iterator<Item = (P::RecordKey, Option<Bytes>)> {
         let values =
-            [self.profile.write(), P::write_target(&self.target), P::write_current(&self.current)];
-        P::RECORDS.map(|about| about(id.clone())).into_iter().zip(values.map(Some))
+            [self.metadata.write(), P::write_target(&self.target), P::write_current(&self.current)];
+        P::RECORDS.map(|record| record(id.clone())).into_iter().zip(values.map(Some))
     }
 
-    fn current_record(&self, id: &StrBytes) -> (P::About, Option<Bytes>) {
-        let [.., about] = P::RECORDS;
-        (about(id.clone()), Some(P::write_current(&self.current)))
+    fn current_record(&self, id: &StrBytes) -> (P::RecordKey, Option<Bytes>) {
+        let [.., record] = P::RECORDS;
+        (record(id.clone()), Some(P::write_current(&self.current)))
     }
 }
 
 impl<P: Protocol> Members<P> {
     /// The static member with an instance id.
     pub(super) fn of_instance(&self, instance: &StrBytes) -> Option<(&StrBytes, &Member<P>)> {
-        self.iter().find(|(_, member)| member.profile.instance() == Some(instance))
+        self.iter().find(|(_, member)| member.metadata.instance() == Some(instance))
     }
 
     /// The sender of a request, by its member id and, if it is static, by its instance id.
@@ -181,7 +184,7 @@ impl<P: Protocol> Members<P> {
         &mut self,
         old: &StrBytes,
         id: &StrBytes,
-        changes: &mut Changes<P::About>,
+        changes: &mut Changes<P::RecordKey>,
     ) {
         let Some(mut member) = self.take_out(old, changes) else { return };
         (member.current.epoch, member.current.previous_epoch, member.has_target) =
@@ -191,10 +194,10 @@ impl<P: Protocol> Members<P> {
     }
 
     /// Lets a static member leave for a while. It keeps its assignment until its session expires.
-    pub(super) fn set_away(&mut self, id: &StrBytes) -> Changes<P::About> {
+    pub(super) fn leave_temporarily(&mut self, id: &StrBytes) -> Changes<P::RecordKey> {
         let Some(member) = self.get_mut(id) else { return Changes::new() };
-        (member.current.epoch, member.current.revoking, member.act_due_ms) =
-            (AWAY, Held::new(), None);
+        (member.current.epoch, member.current.revoking, member.rebalance_deadline_ms) =
+            (STATIC_LEAVE, AssignmentEpochs::new(), None);
         vec![member.current_record(id)]
     }
 
@@ -202,14 +205,14 @@ impl<P: Protocol> Members<P> {
     pub(super) fn take_out(
         &mut self,
         id: &StrBytes,
-        changes: &mut Changes<P::About>,
+        changes: &mut Changes<P::RecordKey>,
     ) -> Option<Member<P>> {
         self.remove(id).inspect(|_| changes.extend(Self::tombstones(id)))
     }
 
     /// The tombstones of a member, in the order that Kafka needs.
-    pub(super) fn tombstones(id: &StrBytes) -> impl Iterator<Item = (P::About, Option<Bytes>)> {
-        P::RECORDS.into_iter().rev().map(|about| (about(id.clone()), None))
+    pub(super) fn tombstones(id: &StrBytes) -> impl Iterator<Item = (P::RecordKey, Option<Bytes>)> {
+        P::RECORDS.into_iter().rev().map(|record| (record(id.clone()), None))
     }
 
     /// The members whose session or rebalance timeout has expired. The caller removes them.
@@ -231,7 +234,7 @@ impl<P: Protocol> Members<P> {
     /// Whether all members have reached the target of this epoch.
     pub(super) fn are_reconciled(&self, target_epoch: i32) -> bool {
         self.values().all(|Member { current, .. }| {
-            current.state == State::Stable && current.epoch == target_epoch
+            current.state == MemberState::Stable && current.epoch == target_epoch
         })
     }
 
@@ -240,11 +243,11 @@ impl<P: Protocol> Members<P> {
     pub(super) fn reconcile(
         &mut self,
         id: &StrBytes,
-        (target_epoch, instead): (i32, Option<&Parts<P::Key>>),
-        owned: Option<&Parts<P::Key>>,
+        (target_epoch, instead): (i32, Option<&Assignment<P::Key>>),
+        owned: Option<&Assignment<P::Key>>,
         now_ms: i64,
         conflicts: impl Fn(&Member<P>, &Member<P>, &P::Key, i32) -> bool,
-    ) -> Option<(P::About, Option<Bytes>)> {
+    ) -> Option<(P::RecordKey, Option<Bytes>)> {
         let member = self.get(id)?;
         let is_taken = |key: &P::Key, partition| {
             self.others(id).any(|other| conflicts(member, other, key, partition))
@@ -254,7 +257,7 @@ impl<P: Protocol> Members<P> {
         let member = self.get_mut(id).filter(|member| member.current != next)?;
         member.current = next;
         // The timeout of a classic member starts when it is told to rejoin.
-        if member.profile.classic_session_ms().is_none() {
+        if member.metadata.classic_session_ms().is_none() {
             member.await_revocation(now_ms);
         }
         Some(member.current_record(id))
@@ -271,7 +274,7 @@ impl<P: Protocol> Members<P> {
             return Ok(());
         }
         let member = self.get(by.member_id).ok_or(Code::UnknownMemberId)?;
-        match member.profile.classic_session_ms() {
+        match member.metadata.classic_session_ms() {
             None if !by.knows_epochs => Err(Code::UnsupportedVersion),
             _ if by.generation <= member.current.epoch => Ok(()),
             _ => Err(member.wrong_epoch()),
@@ -308,17 +311,17 @@ impl<P: Protocol> Members<P> {
     }
 
     /// The records of all members.
-    pub(super) fn records(&self) -> impl Iterator<Item = (P::About, Option<Bytes>)> {
+    pub(super) fn records(&self) -> impl Iterator<Item = (P::RecordKey, Option<Bytes>)> {
         self.iter().flat_map(|(id, member)| member.records(id))
     }
 
     /// Takes over the deadlines that the members had before a rollback.
-    pub(super) fn go_on_from(&mut self, before: &Members<P>) {
+    pub(super) fn keep_transient_state(&mut self, before: &Members<P>) {
         for (id, before) in before.iter() {
             let Some(member) = self.get_mut(id) else { continue };
             member.session_due_ms = before.session_due_ms;
             if member.current == before.current {
-                member.act_due_ms = before.act_due_ms;
+                member.rebalance_deadline_ms = before.rebalance_deadline_ms;
             }
         }
     }

@@ -17,25 +17,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Partitions by their key.
-pub(crate) type Parts<K> = BTreeMap<K, BTreeSet<i32>>;
+pub(crate) type Assignment<K> = BTreeMap<K, BTreeSet<i32>>;
 /// The same, each with the member epoch in which it was assigned.
-pub(in crate::groups) type Held<K> = BTreeMap<K, BTreeMap<i32, i32>>;
+pub(in crate::groups) type AssignmentEpochs<K> = BTreeMap<K, BTreeMap<i32, i32>>;
 
 /// How far a member is on the way to its target.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(in crate::groups) struct Current<K> {
+pub(in crate::groups) struct CurrentAssignment<K> {
     /// The member epoch that its requests must have.
     pub(in crate::groups) epoch: i32,
     /// The one before, in case the last response was lost.
     pub(in crate::groups) previous_epoch: i32,
-    pub(in crate::groups) state: State,
-    pub(in crate::groups) assigned: Held<K>,
+    pub(in crate::groups) state: MemberState,
+    pub(in crate::groups) assigned: AssignmentEpochs<K>,
     /// What it was told to revoke, and still owns.
-    pub(in crate::groups) revoking: Held<K>,
+    pub(in crate::groups) revoking: AssignmentEpochs<K>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(in crate::groups) enum State {
+pub(in crate::groups) enum MemberState {
     #[default]
     Stable,
     /// It has to revoke partitions before it gets the next epoch.
@@ -44,16 +44,16 @@ pub(in crate::groups) enum State {
     Unreleased,
 }
 
-impl State {
+impl MemberState {
     /// Reads the code of Kafka's records. `None` if a later version of Kafka has added the state.
-    pub(in crate::groups) fn from_code(code: i8) -> Option<State> {
-        [State::Stable, State::Unrevoked, State::Unreleased]
+    pub(in crate::groups) fn from_code(code: i8) -> Option<MemberState> {
+        [MemberState::Stable, MemberState::Unrevoked, MemberState::Unreleased]
             .into_iter()
             .find(|state| *state as i8 == code)
     }
 }
 
-impl<K: Ord + Clone> Current<K> {
+impl<K: Ord + Clone> CurrentAssignment<K> {
     /// The epoch in which the member got a partition, if it owns it. It owns a partition until it has revoked it.
     pub(in crate::groups) fn since(&self, key: &K, partition: i32) -> Option<i32> {
         [&self.assigned, &self.revoking]
@@ -64,71 +64,77 @@ impl<K: Ord + Clone> Current<K> {
     /// The next step. `owned` is what the member reports, if it does. `is_taken` tells whether another member is in the way of a partition.
     pub(super) fn step(
         &self,
-        (target_epoch, target): (i32, &Parts<K>),
-        owned: Option<&Parts<K>>,
+        (target_epoch, target): (i32, &Assignment<K>),
+        owned: Option<&Assignment<K>>,
         is_taken: impl Fn(&K, i32) -> bool,
         has_epochs: impl Fn(&K) -> bool,
-    ) -> Current<K> {
+    ) -> CurrentAssignment<K> {
         // A member that reports nothing may own everything.
-        let still_owns = |revoking: &Held<K>| match owned {
+        let still_owns = |revoking: &AssignmentEpochs<K>| match owned {
             None => !revoking.is_empty(),
             Some(owned) => each(revoking).any(|(key, partition, _)| has(owned, key, partition)),
         };
         let from_epoch = match self.state {
-            State::Stable if self.epoch == target_epoch => return self.clone(),
-            State::Unrevoked if still_owns(&self.revoking) => return self.clone(),
+            MemberState::Stable if self.epoch == target_epoch => return self.clone(),
+            MemberState::Unrevoked if still_owns(&self.revoking) => return self.clone(),
             // It is through with the epoch in which it had to revoke.
-            State::Unrevoked => self.epoch + 1,
-            State::Stable | State::Unreleased => self.epoch,
+            MemberState::Unrevoked => self.epoch + 1,
+            MemberState::Stable | MemberState::Unreleased => self.epoch,
         };
         let next = |epoch, state, assigned, revoking| {
             let previous_epoch = if epoch == self.epoch { self.previous_epoch } else { self.epoch };
-            Current { epoch, previous_epoch, state, assigned, revoking }
+            CurrentAssignment { epoch, previous_epoch, state, assigned, revoking }
         };
-        let (mut assigned, mut revoking) = (Held::new(), Held::new());
+        let (mut assigned, mut revoking) = (AssignmentEpochs::new(), AssignmentEpochs::new());
         for (key, partition, epoch) in each(&self.assigned) {
             let side = if has(target, key, partition) { &mut assigned } else { &mut revoking };
             side.entry(key.clone()).or_default().insert(partition, epoch);
         }
         if still_owns(&revoking) {
-            return next(from_epoch, State::Unrevoked, assigned, revoking);
+            return next(from_epoch, MemberState::Unrevoked, assigned, revoking);
         }
-        let mut state = State::Stable;
+        let mut state = MemberState::Stable;
         for (key, partition) in pairs(target) {
             if holds(&assigned, key, partition) {
                 continue;
             }
             if is_taken(key, partition) {
-                state = State::Unreleased;
+                state = MemberState::Unreleased;
             } else {
                 let epoch = if has_epochs(key) { target_epoch } else { 0 };
                 assigned.entry(key.clone()).or_default().insert(partition, epoch);
             }
         }
-        next(target_epoch, state, assigned, Held::new())
+        next(target_epoch, state, assigned, AssignmentEpochs::new())
     }
 }
 
-fn has<K: Ord>(parts: &Parts<K>, key: &K, partition: i32) -> bool {
-    parts.get(key).is_some_and(|partitions| partitions.contains(&partition))
+fn has<K: Ord>(assignment: &Assignment<K>, key: &K, partition: i32) -> bool {
+    assignment.get(key).is_some_and(|partitions| partitions.contains(&partition))
 }
 
-pub(in crate::groups) fn holds<K: Ord>(held: &Held<K>, key: &K, partition: i32) -> bool {
+pub(in crate::groups) fn holds<K: Ord>(
+    held: &AssignmentEpochs<K>,
+    key: &K,
+    partition: i32,
+) -> bool {
     held.get(key).is_some_and(|partitions| partitions.contains_key(&partition))
 }
 
 /// Each partition with its key.
-pub(in crate::groups) fn pairs<K>(parts: &Parts<K>) -> impl Iterator<Item = (&K, i32)> {
-    parts.iter().flat_map(|(key, all)| all.iter().map(move |partition| (key, *partition)))
+pub(in crate::groups) fn pairs<K>(assignment: &Assignment<K>) -> impl Iterator<Item = (&K, i32)> {
+    assignment.iter().flat_map(|(key, all)| all.iter().map(move |partition| (key, *partition)))
 }
 
-fn each<K>(held: &Held<K>) -> impl Iterator<Item = (&K, i32, i32)> {
+fn each<K>(held: &AssignmentEpochs<K>) -> impl Iterator<Item = (&K, i32, i32)> {
     held.iter()
         .flat_map(|(key, all)| all.iter().map(move |(partition, epoch)| (key, *partition, *epoch)))
 }
 
 /// The partitions without their epochs.
-pub(in crate::groups) fn parts_of<K: Ord + Clone>(held: &Held<K>) -> Parts<K> {
+pub(in crate::groups) fn without_epochs<K: Ord + Clone>(
+    held: &AssignmentEpochs<K>,
+) -> Assignment<K> {
     held.iter().map(|(key, all)| (key.clone(), all.keys().copied().collect())).collect()
 }
 

@@ -14,7 +14,7 @@
 
 mod records;
 
-pub(super) use records::About;
+pub(super) use records::RecordKey;
 
 use super::{Code, Refusal, own};
 use crate::configs::QueueRules;
@@ -22,7 +22,9 @@ use crate::topics::{Topic, Topics};
 use loglane::{TopicPartition, Uuid};
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::share_group_describe_response as described;
-use loglane_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
+use loglane_protocol::messages::share_group_heartbeat_response::{
+    Assignment as WireAssignment, TopicPartitions,
+};
 use loglane_protocol::messages::{
     GroupId, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, ShareGroupMemberMetadataValue,
 };
@@ -31,15 +33,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 /// Members come back after this time while partitions are being initialized.
-const SOON_MS: i32 = 100;
+const INITIALIZING_HEARTBEAT_MS: i32 = 100;
 /// An initialization that has not ended is repeated after this time.
-const AGAIN_MS: i64 = 20_000;
+const RETRY_BACKOFF_MS: i64 = 20_000;
 
 /// Partitions by the ids of their topics.
-pub(crate) type Parts = super::modern::Parts<Uuid>;
+pub(crate) type Assignment = super::modern::Assignment<Uuid>;
 
 /// What a group needs to know of the broker.
-pub(super) struct Around<'a> {
+pub(super) struct GroupContext<'a> {
     /// On the steady clock.
     pub(super) now_ms: i64,
     pub(super) rules: QueueRules,
@@ -54,8 +56,8 @@ pub(crate) struct ShareGroup {
     hash: i64,
     target_epoch: i32,
     members: BTreeMap<StrBytes, Member>,
-    initializing: Parts,
-    initialized: Parts,
+    initializing: Assignment,
+    initialized: Assignment,
     deleting: BTreeSet<Uuid>,
     /// The names of all these topics.
     names: BTreeMap<Uuid, StrBytes>,
@@ -66,17 +68,17 @@ pub(crate) struct ShareGroup {
     /// The version of the broker's topics that the group has looked at.
     seen_version: Option<u64>,
     /// The records that have to be written.
-    changed: BTreeSet<About>,
+    changed: BTreeSet<RecordKey>,
 }
 
 #[derive(Default, Debug)]
 struct Member {
-    profile: ShareGroupMemberMetadataValue,
+    metadata: ShareGroupMemberMetadataValue,
     epoch: i32,
     previous_epoch: i32,
     /// What it was told last, and what its next heartbeat gets.
-    assigned: Parts,
-    target: Parts,
+    assigned: Assignment,
+    target: Assignment,
     expires_ms: i64,
 }
 
@@ -98,15 +100,15 @@ impl ShareGroup {
     }
 
     /// Waits for the members of a group that was just loaded.
-    pub(super) fn expect_members(&mut self, around: &Around<'_>) {
-        self.members
-            .values_mut()
-            .for_each(|member| member.expires_ms = around.now_ms + around.rules.session_timeout_ms);
+    pub(super) fn expect_members(&mut self, context: &GroupContext<'_>) {
+        self.members.values_mut().for_each(|member| {
+            member.expires_ms = context.now_ms + context.rules.session_timeout_ms
+        });
     }
 
     /// Removes the members that are late.
-    pub(super) fn tick(&mut self, around: &Around<'_>) {
-        let late = self.members.iter().filter(|(_, member)| member.expires_ms <= around.now_ms);
+    pub(super) fn tick(&mut self, context: &GroupContext<'_>) {
+        let late = self.members.iter().filter(|(_, member)| member.expires_ms <= context.now_ms);
         for id in late.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
             self.remove(&id);
         }
@@ -114,32 +116,32 @@ impl ShareGroup {
 
     fn remove(&mut self, id: &StrBytes) {
         self.members.remove(id);
-        self.changed.extend(About::of_member(id));
+        self.changed.extend(RecordKey::of_member(id));
         self.next_epoch();
     }
 
     /// Begins an epoch. The next heartbeat makes its assignment.
     pub(crate) fn next_epoch(&mut self) {
         (self.epoch, self.seen_version) = (self.epoch.max(1) + 1, None);
-        self.changed.insert(About::Group);
+        self.changed.insert(RecordKey::Group);
     }
 
-    /// A member joins, leaves, or tells that it is there. `profile` has its client id and its host.
+    /// A member joins, leaves, or tells that it is there. `metadata` has its client id and its host.
     pub(super) fn heartbeat(
         &mut self,
         request: &ShareGroupHeartbeatRequest,
-        mut profile: ShareGroupMemberMetadataValue,
-        around: &Around<'_>,
+        mut metadata: ShareGroupMemberMetadataValue,
+        context: &GroupContext<'_>,
     ) -> Result<ShareGroupHeartbeatResponse, Refusal> {
         let (id, epoch) = (own(&request.member_id), request.member_epoch);
-        self.check(&id, epoch, around)?;
+        self.check(&id, epoch, context)?;
         let response = ShareGroupHeartbeatResponse::default().with_member_id(Some(id.clone()));
         if epoch < 0 {
             self.remove(&id);
             return Ok(response.with_member_epoch(epoch));
         }
         let new = || Member {
-            profile: ShareGroupMemberMetadataValue::default().with_rack_id(None),
+            metadata: ShareGroupMemberMetadataValue::default().with_rack_id(None),
             ..Member::default()
         };
         let member = self.members.entry(id.clone()).or_insert_with(new);
@@ -147,46 +149,50 @@ impl ShareGroup {
             .subscribed_topic_names
             .as_ref()
             .map(|names| names.iter().map(|name| own(name)).collect::<BTreeSet<_>>());
-        profile.subscribed_topic_names =
-            names.map_or_else(|| member.profile.subscribed_topic_names.clone(), Vec::from_iter);
-        profile.rack_id =
-            request.rack_id.as_ref().map(own).or_else(|| member.profile.rack_id.clone());
-        let reads_others = profile.subscribed_topic_names != member.profile.subscribed_topic_names;
-        if profile != member.profile {
-            member.profile = profile;
-            self.changed.insert(About::Member(id.clone()));
+        metadata.subscribed_topic_names =
+            names.map_or_else(|| member.metadata.subscribed_topic_names.clone(), Vec::from_iter);
+        metadata.rack_id =
+            request.rack_id.as_ref().map(own).or_else(|| member.metadata.rack_id.clone());
+        let reads_others =
+            metadata.subscribed_topic_names != member.metadata.subscribed_topic_names;
+        if metadata != member.metadata {
+            member.metadata = metadata;
+            self.changed.insert(RecordKey::Member(id.clone()));
         }
-        self.follow_topics(reads_others, around.topics);
+        self.follow_topics(reads_others, context.topics);
 
         let member = self.members.entry(id.clone()).or_default();
-        member.expires_ms = around.now_ms + around.rules.session_timeout_ms;
+        member.expires_ms = context.now_ms + context.rules.session_timeout_ms;
         // A member with its previous epoch has missed an answer.
-        let mut is_news = epoch != member.epoch || request.subscribed_topic_names.is_some();
+        let mut has_changed = epoch != member.epoch || request.subscribed_topic_names.is_some();
         if member.epoch != self.target_epoch {
-            is_news |= member.assigned != member.target;
+            has_changed |= member.assigned != member.target;
             (member.previous_epoch, member.epoch) = (epoch, self.target_epoch);
             member.assigned.clone_from(&member.target);
-            self.changed.insert(About::Current(id));
+            self.changed.insert(RecordKey::Current(id));
         }
         let topics = listed(&member.assigned)
             .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
-        let interval_ms = if self.initializing.is_empty() { i32::MAX } else { SOON_MS };
+        let interval_ms =
+            if self.initializing.is_empty() { i32::MAX } else { INITIALIZING_HEARTBEAT_MS };
         Ok(response
             .with_member_epoch(member.epoch)
-            .with_heartbeat_interval_ms(interval_ms.min(around.rules.heartbeat_interval_ms))
-            .with_assignment(is_news.then(|| Assignment { topic_partitions: topics.collect() })))
+            .with_heartbeat_interval_ms(interval_ms.min(context.rules.heartbeat_interval_ms))
+            .with_assignment(
+                has_changed.then(|| WireAssignment { topic_partitions: topics.collect() }),
+            ))
     }
 
-    fn check(&self, id: &StrBytes, epoch: i32, around: &Around<'_>) -> Result<(), Refusal> {
+    fn check(&self, id: &StrBytes, epoch: i32, context: &GroupContext<'_>) -> Result<(), Refusal> {
         let (code, message) = match self.members.get(id) {
             None if epoch != 0 => {
                 (Code::UnknownMemberId, format!("the group has no member {}", id.as_str()))
             }
-            None if self.members.len() >= around.members_max => (
+            None if self.members.len() >= context.members_max => (
                 Code::GroupMaxSizeReached,
                 format!(
                     "the group has {} members already (group.share.max.size)",
-                    around.members_max
+                    context.members_max
                 ),
             ),
             // The answer with the member's epoch may have been lost.
@@ -215,7 +221,7 @@ impl ShareGroup {
         let names: BTreeSet<_> = self
             .members
             .values()
-            .flat_map(|member| &member.profile.subscribed_topic_names)
+            .flat_map(|member| &member.metadata.subscribed_topic_names)
             .collect();
         let read: Vec<Arc<Topic>> =
             names.into_iter().filter_map(|name| topics.by_name(name)).collect();
@@ -226,13 +232,13 @@ impl ShareGroup {
             {
                 self.first_counts.insert(topic.id, topic.count());
             }
-            let is_new = |number: &i32| {
-                ![&self.initialized, &self.initializing]
-                    .iter()
-                    .any(|parts| parts.get(&topic.id).is_some_and(|all| all.contains(number)))
+            let is_new = |partition: &i32| {
+                ![&self.initialized, &self.initializing].iter().any(|assignment| {
+                    assignment.get(&topic.id).is_some_and(|all| all.contains(partition))
+                })
             };
-            for number in (0..topic.count()).filter(is_new).collect::<Vec<_>>() {
-                self.begin(topic.id, &topic.name, number);
+            for partition in (0..topic.count()).filter(is_new).collect::<Vec<_>>() {
+                self.begin(topic.id, &topic.name, partition);
             }
             (topic.id, topic.count(), self.initialized.get(&topic.id)).hash(&mut hasher);
         }
@@ -247,22 +253,22 @@ impl ShareGroup {
 
     /// Deals the partitions of each topic to its readers in turn, until each partition has a reader and each reader has a partition.
     fn assign(&mut self, topics: &[Arc<Topic>]) {
-        let mut targets: BTreeMap<StrBytes, Parts> = BTreeMap::new();
+        let mut targets: BTreeMap<StrBytes, Assignment> = BTreeMap::new();
         let mut dealt = 0;
-        for (topic, numbers) in
+        for (topic, partitions) in
             topics.iter().filter_map(|topic| Some((topic, self.initialized.get(&topic.id)?)))
         {
             let readers = self
                 .members
                 .iter()
-                .filter(|(_, member)| member.profile.subscribed_topic_names.contains(&topic.name));
+                .filter(|(_, member)| member.metadata.subscribed_topic_names.contains(&topic.name));
             let readers: Vec<&StrBytes> = readers.map(|(id, _)| id).collect();
-            let count = readers.len().max(numbers.len());
-            for (id, number) in readers
+            let count = readers.len().max(partitions.len());
+            for (id, partition) in readers
                 .iter()
                 .cycle()
                 .skip(dealt % readers.len().max(1))
-                .zip(numbers.iter().cycle())
+                .zip(partitions.iter().cycle())
                 .take(count)
             {
                 targets
@@ -270,7 +276,7 @@ impl ShareGroup {
                     .or_default()
                     .entry(topic.id)
                     .or_default()
-                    .insert(*number);
+                    .insert(*partition);
             }
             dealt += count;
         }
@@ -278,65 +284,67 @@ impl ShareGroup {
             let target = targets.remove(id).unwrap_or_default();
             if target != member.target {
                 member.target = target;
-                self.changed.insert(About::Target(id.clone()));
+                self.changed.insert(RecordKey::Target(id.clone()));
             }
         }
         self.target_epoch = self.epoch;
-        self.changed.insert(About::TargetEpoch);
+        self.changed.insert(RecordKey::TargetEpoch);
     }
 
     /// Notes that a partition is to get a state.
-    pub(crate) fn begin(&mut self, topic: Uuid, name: &StrBytes, number: i32) {
+    pub(crate) fn begin(&mut self, topic: Uuid, name: &StrBytes, partition: i32) {
         self.names.insert(topic, name.clone());
         self.deleting.remove(&topic);
-        self.initializing.entry(topic).or_default().insert(number);
+        self.initializing.entry(topic).or_default().insert(partition);
         self.asked_ms = None;
-        self.changed.insert(About::Partitions);
+        self.changed.insert(RecordKey::Partitions);
     }
 
     /// The partitions for which the caller has to ask share coordinators now, each with its start offset.
     pub(super) fn take_due(&mut self, now_ms: i64) -> Vec<(Uuid, i32, i64)> {
-        if self.asked_ms.is_some_and(|asked_ms| now_ms < asked_ms + AGAIN_MS) {
+        if self.asked_ms.is_some_and(|asked_ms| now_ms < asked_ms + RETRY_BACKOFF_MS) {
             return Vec::new();
         }
         self.asked_ms = Some(now_ms);
-        let all = self.initializing.iter().flat_map(|(topic, numbers)| {
-            numbers.iter().map(|number| (*topic, *number, self.start_of(topic, *number)))
+        let all = self.initializing.iter().flat_map(|(topic, partitions)| {
+            partitions
+                .iter()
+                .map(|partition| (*topic, *partition, self.start_of(topic, *partition)))
         });
         all.collect()
     }
 
     /// The start offset of a partition without a state. With −1 its leader chooses one by `share.auto.offset.reset`.
-    fn start_of(&self, topic: &Uuid, number: i32) -> i64 {
+    fn start_of(&self, topic: &Uuid, partition: i32) -> i64 {
         let is_added = match self.first_counts.get(topic) {
-            Some(count) => number >= *count,
+            Some(count) => partition >= *count,
             None => self.initialized.contains_key(topic),
         };
         if is_added { 0 } else { -1 }
     }
 
     /// Notes that a partition has its state.
-    pub(crate) fn finish(&mut self, topic: &Uuid, number: i32) {
-        let Some(numbers) = self.initializing.get_mut(topic) else { return };
-        if numbers.remove(&number) {
-            if numbers.is_empty() {
+    pub(crate) fn finish(&mut self, topic: &Uuid, partition: i32) {
+        let Some(partitions) = self.initializing.get_mut(topic) else { return };
+        if partitions.remove(&partition) {
+            if partitions.is_empty() {
                 self.initializing.remove(topic);
             }
-            self.initialized.entry(*topic).or_default().insert(number);
+            self.initialized.entry(*topic).or_default().insert(partition);
             self.seen_version = None;
-            self.changed.insert(About::Partitions);
+            self.changed.insert(RecordKey::Partitions);
         }
     }
 
-    pub(super) fn initialized(&self) -> &Parts {
+    pub(super) fn initialized(&self) -> &Assignment {
         &self.initialized
     }
 
     /// The partitions that have a state, each with the id of its topic.
     pub(crate) fn named_partitions(&self) -> impl Iterator<Item = (TopicPartition, Uuid)> {
-        self.initialized.iter().flat_map(move |(id, numbers)| {
-            numbers.iter().filter_map(move |number| {
-                let name = TopicPartition::new(self.names.get(id)?, number.unsigned_abs());
+        self.initialized.iter().flat_map(move |(id, partitions)| {
+            partitions.iter().filter_map(move |partition| {
+                let name = TopicPartition::new(self.names.get(id)?, partition.unsigned_abs());
                 Some((name.ok()?, *id))
             })
         })
@@ -350,7 +358,7 @@ impl ShareGroup {
             self.initializing.remove(id);
             self.initialized.remove(id);
             self.deleting.insert(*id);
-            self.changed.insert(About::Partitions);
+            self.changed.insert(RecordKey::Partitions);
         }
         meant
     }
@@ -363,11 +371,11 @@ impl ShareGroup {
         self.names.remove(id);
         self.first_counts.remove(id);
         self.seen_version = None;
-        self.changed.insert(About::Partitions);
+        self.changed.insert(RecordKey::Partitions);
     }
 
     pub(super) fn describe(&self, id: &StrBytes, topics: &Topics) -> described::DescribedGroup {
-        let members = self.members.iter().map(|(id, Member { profile, epoch, assigned, .. })| {
+        let members = self.members.iter().map(|(id, Member { metadata, epoch, assigned, .. })| {
             let assigned = listed(assigned).filter_map(|(topic_id, partitions)| {
                 Some(described::TopicPartitions {
                     topic_id,
@@ -377,11 +385,11 @@ impl ShareGroup {
             });
             described::Member {
                 member_id: id.clone(),
-                rack_id: profile.rack_id.clone(),
+                rack_id: metadata.rack_id.clone(),
                 member_epoch: *epoch,
-                client_id: profile.client_id.clone(),
-                client_host: profile.client_host.clone(),
-                subscribed_topic_names: profile
+                client_id: metadata.client_id.clone(),
+                client_host: metadata.client_host.clone(),
+                subscribed_topic_names: metadata
                     .subscribed_topic_names
                     .iter()
                     .cloned()
@@ -401,6 +409,6 @@ impl ShareGroup {
 }
 
 /// Partitions as messages list them.
-fn listed(parts: &Parts) -> impl Iterator<Item = (Uuid, Vec<i32>)> {
-    parts.iter().map(|(id, numbers)| (*id, numbers.iter().copied().collect()))
+fn listed(assignment: &Assignment) -> impl Iterator<Item = (Uuid, Vec<i32>)> {
+    assignment.iter().map(|(id, partitions)| (*id, partitions.iter().copied().collect()))
 }

@@ -2,9 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Parts, ShareGroup, listed};
+use super::{Assignment, ShareGroup, listed};
 use crate::coordinator::read_value;
-use crate::groups::recorded::{Changes, Recorded, Subject, write};
+use crate::groups::recorded::{Changes, GroupRecordKey, Recorded, write};
 use bytes::Bytes;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 
 /// What a record is about. Kafka wants values in this order, and tombstones in the opposite one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum About {
+pub(crate) enum RecordKey {
     Group,
     Partitions,
     Member(StrBytes),
@@ -32,46 +32,46 @@ pub(crate) enum About {
     Current(StrBytes),
 }
 
-impl About {
-    pub(super) fn of_member(id: &StrBytes) -> [About; 3] {
-        [About::Member, About::Target, About::Current].map(|about| about(id.clone()))
+impl RecordKey {
+    pub(super) fn of_member(id: &StrBytes) -> [RecordKey; 3] {
+        [RecordKey::Member, RecordKey::Target, RecordKey::Current].map(|record| record(id.clone()))
     }
 }
 
-impl Subject for About {
-    fn new(kind: i16, part: Option<StrBytes>) -> Option<About> {
+impl GroupRecordKey for RecordKey {
+    fn new(kind: i16, suffix: Option<StrBytes>) -> Option<RecordKey> {
         match kind {
-            10 => part.map(About::Member),
-            11 => Some(About::Group),
-            12 => Some(About::TargetEpoch),
-            13 => part.map(About::Target),
-            14 => part.map(About::Current),
-            15 => Some(About::Partitions),
+            10 => suffix.map(RecordKey::Member),
+            11 => Some(RecordKey::Group),
+            12 => Some(RecordKey::TargetEpoch),
+            13 => suffix.map(RecordKey::Target),
+            14 => suffix.map(RecordKey::Current),
+            15 => Some(RecordKey::Partitions),
             _ => None,
         }
     }
 
-    fn parts(&self) -> (i16, Option<&StrBytes>) {
+    fn fields(&self) -> (i16, Option<&StrBytes>) {
         match self {
-            About::Member(id) => (10, Some(id)),
-            About::Group => (11, None),
-            About::TargetEpoch => (12, None),
-            About::Target(id) => (13, Some(id)),
-            About::Current(id) => (14, Some(id)),
-            About::Partitions => (15, None),
+            RecordKey::Member(id) => (10, Some(id)),
+            RecordKey::Group => (11, None),
+            RecordKey::TargetEpoch => (12, None),
+            RecordKey::Target(id) => (13, Some(id)),
+            RecordKey::Current(id) => (14, Some(id)),
+            RecordKey::Partitions => (15, None),
         }
     }
 }
 
 impl Recorded for ShareGroup {
-    type About = About;
+    type RecordKey = RecordKey;
 
-    fn all(&self) -> Changes<About> {
-        let all = [About::Group, About::Partitions, About::TargetEpoch].into_iter();
-        self.records(all.chain(self.members.keys().flat_map(About::of_member)).collect())
+    fn all(&self) -> Changes<RecordKey> {
+        let all = [RecordKey::Group, RecordKey::Partitions, RecordKey::TargetEpoch].into_iter();
+        self.records(all.chain(self.members.keys().flat_map(RecordKey::of_member)).collect())
     }
 
-    fn go_on_from(&mut self, before: ShareGroup) {
+    fn keep_transient_state(&mut self, before: ShareGroup) {
         (self.asked_ms, self.first_counts) = (before.asked_ms, before.first_counts);
         for (id, before) in before.members {
             self.members.entry(id).and_modify(|member| member.expires_ms = before.expires_ms);
@@ -81,26 +81,26 @@ impl Recorded for ShareGroup {
 
 impl ShareGroup {
     /// The records of all changes since the last call.
-    pub(crate) fn take_changes(&mut self) -> Changes<About> {
+    pub(crate) fn take_changes(&mut self) -> Changes<RecordKey> {
         let changed = std::mem::take(&mut self.changed);
         self.records(changed)
     }
 
-    pub(in crate::groups) fn tombstones(&self) -> Changes<About> {
-        self.all().into_iter().rev().map(|(about, _)| (about, None)).collect()
+    pub(in crate::groups) fn tombstones(&self) -> Changes<RecordKey> {
+        self.all().into_iter().rev().map(|(record, _)| (record, None)).collect()
     }
 
-    fn records(&self, subjects: BTreeSet<About>) -> Changes<About> {
-        let records = subjects.iter().map(|about| (about.clone(), self.value(about)));
+    fn records(&self, keys: BTreeSet<RecordKey>) -> Changes<RecordKey> {
+        let records = keys.iter().map(|record| (record.clone(), self.value(record)));
         let (gone, there): (Vec<_>, Vec<_>) = records.partition(|(_, value)| value.is_none());
         gone.into_iter().rev().chain(there).collect()
     }
 
     /// `None` for a member that has gone.
-    fn value(&self, about: &About) -> Option<Bytes> {
+    fn value(&self, record: &RecordKey) -> Option<Bytes> {
         let name = |id: &Uuid| self.names.get(id).cloned().unwrap_or_default();
-        let named = |parts| {
-            listed(parts)
+        let named = |assignment| {
+            listed(assignment)
                 .map(|(topic_id, partitions)| TopicPartitionsInfo {
                     topic_id,
                     topic_name: name(&topic_id),
@@ -108,12 +108,12 @@ impl ShareGroup {
                 })
                 .collect()
         };
-        Some(match about {
-            About::Group => write(&Metadata { epoch: self.epoch, metadata_hash: self.hash }),
-            About::TargetEpoch => {
+        Some(match record {
+            RecordKey::Group => write(&Metadata { epoch: self.epoch, metadata_hash: self.hash }),
+            RecordKey::TargetEpoch => {
                 write(&TargetEpoch::default().with_assignment_epoch(self.target_epoch))
             }
-            About::Partitions => write(&Partitions {
+            RecordKey::Partitions => write(&Partitions {
                 initializing_topics: named(&self.initializing),
                 initialized_topics: named(&self.initialized),
                 deleting_topics: self
@@ -122,13 +122,13 @@ impl ShareGroup {
                     .map(|id| TopicInfo { topic_id: *id, topic_name: name(id) })
                     .collect(),
             }),
-            About::Member(id) => write(&self.members.get(id)?.profile),
-            About::Target(id) => {
+            RecordKey::Member(id) => write(&self.members.get(id)?.metadata),
+            RecordKey::Target(id) => {
                 let topics = listed(&self.members.get(id)?.target)
                     .map(|(topic_id, partitions)| TopicPartition { topic_id, partitions });
                 write(&Target { topic_partitions: topics.collect() })
             }
-            About::Current(id) => {
+            RecordKey::Current(id) => {
                 let member = self.members.get(id)?;
                 let topics = listed(&member.assigned)
                     .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
@@ -143,21 +143,25 @@ impl ShareGroup {
     }
 
     /// Takes in a record. `None` if it is damaged.
-    pub(in crate::groups) fn replay(&mut self, about: About, value: Option<&[u8]>) -> Option<()> {
+    pub(in crate::groups) fn replay(
+        &mut self,
+        record: RecordKey,
+        value: Option<&[u8]>,
+    ) -> Option<()> {
         let Some(value) = value else {
-            if let About::Member(id) = about {
+            if let RecordKey::Member(id) = record {
                 self.members.remove(&id);
             }
             return Some(());
         };
-        match about {
-            About::Group => {
+        match record {
+            RecordKey::Group => {
                 Metadata { epoch: self.epoch, metadata_hash: self.hash } = read_value(value)?
             }
-            About::TargetEpoch => {
+            RecordKey::TargetEpoch => {
                 self.target_epoch = read_value::<TargetEpoch>(value)?.assignment_epoch
             }
-            About::Partitions => {
+            RecordKey::Partitions => {
                 let value: Partitions = read_value(value)?;
                 self.deleting = value.deleting_topics.iter().map(|topic| topic.topic_id).collect();
                 self.names = value
@@ -170,21 +174,25 @@ impl ShareGroup {
                         self.names.extend(
                             topics.iter().map(|topic| (topic.topic_id, topic.topic_name.clone())),
                         );
-                        parts(topics.into_iter().map(|topic| (topic.topic_id, topic.partitions)))
+                        assignment(
+                            topics.into_iter().map(|topic| (topic.topic_id, topic.partitions)),
+                        )
                     });
             }
-            About::Member(id) => self.members.entry(id).or_default().profile = read_value(value)?,
-            About::Target(id) => {
+            RecordKey::Member(id) => {
+                self.members.entry(id).or_default().metadata = read_value(value)?
+            }
+            RecordKey::Target(id) => {
                 let topics = read_value::<Target>(value)?.topic_partitions.into_iter();
                 self.members.entry(id).or_default().target =
-                    parts(topics.map(|topic| (topic.topic_id, topic.partitions)));
+                    assignment(topics.map(|topic| (topic.topic_id, topic.partitions)));
             }
-            About::Current(id) => {
+            RecordKey::Current(id) => {
                 let value: Current = read_value(value)?;
                 let member = self.members.entry(id).or_default();
                 (member.epoch, member.previous_epoch) =
                     (value.member_epoch, value.previous_member_epoch);
-                member.assigned = parts(
+                member.assigned = assignment(
                     value
                         .assigned_partitions
                         .into_iter()
@@ -196,9 +204,9 @@ impl ShareGroup {
     }
 }
 
-fn parts(listed: impl Iterator<Item = (Uuid, Vec<i32>)>) -> Parts {
+fn assignment(listed: impl Iterator<Item = (Uuid, Vec<i32>)>) -> Assignment {
     listed
-        .filter(|(_, numbers)| !numbers.is_empty())
-        .map(|(id, numbers)| (id, numbers.into_iter().collect()))
+        .filter(|(_, partitions)| !partitions.is_empty())
+        .map(|(id, partitions)| (id, partitions.into_iter().collect()))
         .collect()
 }

@@ -3,52 +3,54 @@
 
 #![forbid(unsafe_code)]
 
-use super::tasks::{Role, Task, Wanted, tasks_in};
-use super::topology::Part;
+use super::tasks::{Role, Task, Tasks, tasks_in};
+use super::topology::ConfiguredSubtopology;
 use crate::collections::HashMap;
 use loglane_protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A member as the assignor sees it.
-pub(super) struct Worker<'a> {
+pub(super) struct MemberSpec<'a> {
     /// Members of one process share its memory and its disk: a task is there once.
     pub(super) process: &'a StrBytes,
     /// What it should have had until now.
-    pub(super) before: &'a Wanted,
+    pub(super) before: &'a Tasks,
 }
 
 /// The tasks of each worker. `standbys` is how many processes are to follow each task that has state.
 pub(super) fn assign(
-    workers: &[Worker<'_>],
-    parts: &BTreeMap<StrBytes, Part>,
+    members: &[MemberSpec<'_>],
+    subtopologies: &BTreeMap<StrBytes, ConfiguredSubtopology>,
     standbys: usize,
-) -> Vec<Wanted> {
-    if workers.is_empty() {
+) -> Vec<Tasks> {
+    if members.is_empty() {
         return Vec::new();
     }
-    let tasks = |is_wanted: &dyn Fn(&Part) -> bool| {
-        let parts = parts.iter().filter(|(_, part)| is_wanted(part));
-        parts
-            .flat_map(|(name, part)| (0..part.tasks).map(|number| (name.clone(), number)))
+    let tasks = |is_wanted: &dyn Fn(&ConfiguredSubtopology) -> bool| {
+        let subtopologies = subtopologies.iter().filter(|(_, subtopology)| is_wanted(subtopology));
+        subtopologies
+            .flat_map(|(name, subtopology)| {
+                (0..subtopology.tasks).map(|partition| (name.clone(), partition))
+            })
             .collect::<Vec<Task>>()
     };
-    let (active, stateful) = (tasks(&|_| true), tasks(&|part| part.is_stateful));
+    let (active, stateful) = (tasks(&|_| true), tasks(&|subtopology| subtopology.is_stateful));
     let total = active.len() + stateful.len() * standbys;
-    let mut shares = Shares::new(workers, active.len(), total);
+    let mut shares = Assigner::new(members, active.len(), total);
     let (was_active, was_standby) =
-        (who_had(workers, Role::Active), who_had(workers, Role::Standby));
+        (previous_owners(members, Role::Active), previous_owners(members, Role::Standby));
     shares.assign_active(active, &was_active, &was_standby);
     if standbys > 0 {
         shares.assign_standby(stateful, standbys, &was_active, &was_standby);
     }
-    shares.wanted.into_iter().map(|(wanted, _)| wanted).collect()
+    shares.target.into_iter().map(|(target, _)| target).collect()
 }
 
 /// The workers that had a task, by their places.
-fn who_had(workers: &[Worker<'_>], role: Role) -> HashMap<Task, Vec<usize>> {
+fn previous_owners(members: &[MemberSpec<'_>], role: Role) -> HashMap<Task, Vec<usize>> {
     let mut had: HashMap<Task, Vec<usize>> = HashMap::default();
-    for (place, worker) in workers.iter().enumerate() {
-        tasks_in(worker.before, role).for_each(|task| had.entry(task).or_default().push(place));
+    for (place, member) in members.iter().enumerate() {
+        tasks_in(member.before, role).for_each(|task| had.entry(task).or_default().push(place));
     }
     had
 }
@@ -56,27 +58,27 @@ fn who_had(workers: &[Worker<'_>], role: Role) -> HashMap<Task, Vec<usize>> {
 /// How many tasks a worker gets at most, so that all get the same number, or one more.
 struct Quota {
     tasks: usize,
-    workers: usize,
+    members: usize,
     each: usize,
 }
 
 impl Quota {
-    fn new(tasks: usize, workers: usize) -> Quota {
-        let each = if workers == 0 { 0 } else { tasks.div_ceil(workers) };
-        Quota { tasks, workers, each }
+    fn new(tasks: usize, members: usize) -> Quota {
+        let each = if members == 0 { 0 } else { tasks.div_ceil(members) };
+        Quota { tasks, members, each }
     }
 
     /// A worker has so many tasks now. Once it has its share, the others share out the rest.
     fn count(&mut self, tasks: usize) {
-        if tasks == self.each && self.workers > 0 {
-            *self = Quota::new(self.tasks.saturating_sub(tasks), self.workers - 1);
+        if tasks == self.each && self.members > 0 {
+            *self = Quota::new(self.tasks.saturating_sub(tasks), self.members - 1);
         }
     }
 }
 
-struct Shares {
+struct Assigner {
     /// The tasks of each worker, and their number.
-    wanted: Vec<(Wanted, usize)>,
+    target: Vec<(Tasks, usize)>,
     /// The process of each worker.
     process_of: Vec<usize>,
     processes: Vec<Process>,
@@ -86,31 +88,31 @@ struct Shares {
 
 #[derive(Default)]
 struct Process {
-    workers: Vec<usize>,
+    members: Vec<usize>,
     tasks: BTreeSet<Task>,
 }
 
-impl Shares {
-    fn new(workers: &[Worker<'_>], active: usize, all: usize) -> Shares {
+impl Assigner {
+    fn new(members: &[MemberSpec<'_>], active: usize, all: usize) -> Assigner {
         let mut places: HashMap<&StrBytes, usize> = HashMap::default();
         let mut processes: Vec<Process> = Vec::new();
-        let mut process_of = Vec::with_capacity(workers.len());
-        for (worker, Worker { process, .. }) in workers.iter().enumerate() {
+        let mut process_of = Vec::with_capacity(members.len());
+        for (member, MemberSpec { process, .. }) in members.iter().enumerate() {
             let place = *places.entry(process).or_insert_with(|| {
                 processes.push(Process::default());
                 processes.len() - 1
             });
             process_of.push(place);
             if let Some(process) = processes.get_mut(place) {
-                process.workers.push(worker);
+                process.members.push(member);
             }
         }
-        Shares {
-            wanted: vec![(Wanted::new(), 0); workers.len()],
+        Assigner {
+            target: vec![(Tasks::new(), 0); members.len()],
             process_of,
             processes,
-            of_active: Quota::new(active, workers.len()),
-            of_all: Quota::new(all, workers.len()),
+            of_active: Quota::new(active, members.len()),
+            of_all: Quota::new(all, members.len()),
         }
     }
 
@@ -124,10 +126,10 @@ impl Shares {
         tasks.sort_by(|(a, one), (b, other)| (one, a).cmp(&(other, b)));
         for had in [was_active, was_standby] {
             tasks.retain(|task| {
-                let before = had.get(task).and_then(|workers| self.least_busy(workers, None));
-                let before = before.filter(|worker| self.busy(*worker) < self.of_active.each);
-                before.is_none_or(|worker| {
-                    self.give(worker, task, true);
+                let before = had.get(task).and_then(|members| self.least_busy(members, None));
+                let before = before.filter(|member| self.busy(*member) < self.of_active.each);
+                before.is_none_or(|member| {
+                    self.give(member, task, true);
                     false
                 })
             });
@@ -135,8 +137,8 @@ impl Shares {
         // Partitions of a part that are next to each other go to different processes.
         tasks.sort();
         for task in tasks {
-            if let Some(worker) = self.least_busy_of_all(None) {
-                self.give(worker, &task, true);
+            if let Some(member) = self.least_busy_of_all(None) {
+                self.give(member, &task, true);
             }
         }
     }
@@ -154,11 +156,11 @@ impl Shares {
             let mut given = 0;
             while given < count {
                 let before = [was_active, was_standby].into_iter().find_map(|had| {
-                    let worker = self.least_busy(had.get(&task)?, Some(&task))?;
-                    (self.busy(worker) < self.of_all.each).then_some(worker)
+                    let member = self.least_busy(had.get(&task)?, Some(&task))?;
+                    (self.busy(member) < self.of_all.each).then_some(member)
                 });
-                let Some(worker) = before else { break };
-                self.give(worker, &task, false);
+                let Some(member) = before else { break };
+                self.give(member, &task, false);
                 given += 1;
             }
             left.push((task, count - given));
@@ -167,22 +169,22 @@ impl Shares {
         for (task, count) in left {
             for _ in 0..count {
                 // There may be fewer processes than copies are wanted.
-                let Some(worker) = self.least_busy_of_all(Some(&task)) else { break };
-                self.give(worker, &task, false);
+                let Some(member) = self.least_busy_of_all(Some(&task)) else { break };
+                self.give(member, &task, false);
             }
         }
     }
 
-    fn give(&mut self, worker: usize, task: &Task, is_active: bool) {
-        if let Some((wanted, count)) = self.wanted.get_mut(worker) {
+    fn give(&mut self, member: usize, task: &Task, is_active: bool) {
+        if let Some((target, count)) = self.target.get_mut(member) {
             let role = if is_active { Role::Active } else { Role::Standby };
-            *count += usize::from(wanted.entry((role, task.0.clone())).or_default().insert(task.1));
+            *count += usize::from(target.entry((role, task.0.clone())).or_default().insert(task.1));
         }
-        let process = self.process_of.get(worker).copied().unwrap_or_default();
+        let process = self.process_of.get(member).copied().unwrap_or_default();
         if let Some(process) = self.processes.get_mut(process) {
             process.tasks.insert(task.clone());
         }
-        let busy = self.busy(worker);
+        let busy = self.busy(member);
         if is_active {
             self.of_active.count(busy);
         }
@@ -190,23 +192,23 @@ impl Shares {
     }
 
     /// How many tasks a worker has.
-    fn busy(&self, worker: usize) -> usize {
-        self.wanted.get(worker).map_or(0, |(_, count)| *count)
+    fn busy(&self, member: usize) -> usize {
+        self.target.get(member).map_or(0, |(_, count)| *count)
     }
 
     /// The tasks of a process for each of its workers, in parts of a million.
     fn load(&self, process: &Process) -> usize {
-        process.tasks.len() * 1_000_000 / process.workers.len().max(1)
+        process.tasks.len() * 1_000_000 / process.members.len().max(1)
     }
 
     /// Of these workers one that has little to do, and whose process does not have the task.
-    fn least_busy(&self, workers: &[usize], without: Option<&Task>) -> Option<usize> {
-        let loads = workers.iter().filter_map(|worker| {
-            let process = self.processes.get(*self.process_of.get(*worker)?)?;
+    fn least_busy(&self, members: &[usize], without: Option<&Task>) -> Option<usize> {
+        let loads = members.iter().filter_map(|member| {
+            let process = self.processes.get(*self.process_of.get(*member)?)?;
             let has_it = without.is_some_and(|task| process.tasks.contains(task));
-            (!has_it).then(|| (self.load(process), self.busy(*worker), *worker))
+            (!has_it).then(|| (self.load(process), self.busy(*member), *member))
         });
-        loads.min().map(|(_, _, worker)| worker)
+        loads.min().map(|(_, _, member)| member)
     }
 
     fn least_busy_of_all(&self, without: Option<&Task>) -> Option<usize> {
@@ -215,7 +217,7 @@ impl Shares {
             .iter()
             .filter(|process| without.is_none_or(|task| !process.tasks.contains(task)));
         let process = free.min_by_key(|process| self.load(process))?;
-        process.workers.iter().copied().min_by_key(|worker| self.busy(*worker))
+        process.members.iter().copied().min_by_key(|member| self.busy(*member))
     }
 }
 
@@ -223,11 +225,13 @@ impl Shares {
 mod tests {
     use super::*;
 
-    fn parts(parts: &[(&'static str, i32, bool)]) -> BTreeMap<StrBytes, Part> {
-        let parts = parts.iter();
-        parts
+    fn subtopologies(
+        subtopologies: &[(&'static str, i32, bool)],
+    ) -> BTreeMap<StrBytes, ConfiguredSubtopology> {
+        let subtopologies = subtopologies.iter();
+        subtopologies
             .map(|(id, tasks, is_stateful)| {
-                ((*id).into(), Part { tasks: *tasks, is_stateful: *is_stateful })
+                ((*id).into(), ConfiguredSubtopology { tasks: *tasks, is_stateful: *is_stateful })
             })
             .collect()
     }
@@ -235,18 +239,21 @@ mod tests {
     /// Assigns again with what came out before; each letter is a process.
     fn again(
         processes: &[&'static str],
-        before: &[Wanted],
-        parts: &BTreeMap<StrBytes, Part>,
+        before: &[Tasks],
+        subtopologies: &BTreeMap<StrBytes, ConfiguredSubtopology>,
         standbys: usize,
-    ) -> Vec<Wanted> {
-        let nothing = Wanted::default();
+    ) -> Vec<Tasks> {
+        let nothing = Tasks::default();
         let processes: Vec<StrBytes> = processes.iter().map(|name| (*name).into()).collect();
-        let workers = processes.iter().enumerate().map(|(place, process)| Worker {
+        let members = processes.iter().enumerate().map(|(place, process)| MemberSpec {
             process,
             before: before.get(place).unwrap_or(&nothing),
         });
-        let shares = assign(&workers.collect::<Vec<_>>(), parts, standbys);
-        let tasks: usize = parts.values().map(|part| part.tasks.unsigned_abs() as usize).sum();
+        let shares = assign(&members.collect::<Vec<_>>(), subtopologies, standbys);
+        let tasks: usize = subtopologies
+            .values()
+            .map(|subtopology| subtopology.tasks.unsigned_abs() as usize)
+            .sum();
         let all: BTreeSet<_> = shares.iter().flat_map(active).collect();
         assert_eq!(all.len(), tasks, "each task has one worker");
         assert_eq!(shares.iter().map(|share| active(share).len()).sum::<usize>(), tasks);
@@ -258,25 +265,25 @@ mod tests {
         shares
     }
 
-    fn active(share: &Wanted) -> BTreeSet<Task> {
+    fn active(share: &Tasks) -> BTreeSet<Task> {
         tasks_in(share, Role::Active).collect()
     }
 
-    fn standby(share: &Wanted) -> BTreeSet<Task> {
+    fn standby(share: &Tasks) -> BTreeSet<Task> {
         tasks_in(share, Role::Standby).collect()
     }
 
-    fn counts(shares: &[Wanted]) -> Vec<(usize, usize)> {
+    fn counts(shares: &[Tasks]) -> Vec<(usize, usize)> {
         shares.iter().map(|share| (active(share).len(), standby(share).len())).collect()
     }
 
     #[test]
     fn tasks_are_shared_out_evenly_and_stay_where_they_were() {
-        let parts = parts(&[("0", 6, false), ("1", 4, true)]);
-        let first = again(&["a", "b"], &[], &parts, 0);
+        let subtopologies = subtopologies(&[("0", 6, false), ("1", 4, true)]);
+        let first = again(&["a", "b"], &[], &subtopologies, 0);
         assert_eq!(counts(&first), [(5, 0), (5, 0)]);
-        assert_eq!(again(&["a", "b"], &first, &parts, 0), first);
-        let more = again(&["a", "b", "c"], &first, &parts, 0);
+        assert_eq!(again(&["a", "b"], &first, &subtopologies, 0), first);
+        let more = again(&["a", "b", "c"], &first, &subtopologies, 0);
         let mut sizes = counts(&more);
         sizes.sort_unstable();
         assert_eq!(sizes, [(3, 0), (3, 0), (4, 0)]);
@@ -287,24 +294,28 @@ mod tests {
         assert!(kept.sum::<usize>() >= 6, "nobody loses more than it has to: {more:?}");
         // Two threads of one process have twice the work of one.
         assert_eq!(
-            counts(&again(&["a", "a", "b"], &[], &parts, 0)).iter().map(|(active, _)| active).max(),
+            counts(&again(&["a", "a", "b"], &[], &subtopologies, 0))
+                .iter()
+                .map(|(active, _)| active)
+                .max(),
             Some(&4)
         );
     }
 
     #[test]
     fn standby_tasks_are_in_other_processes_and_become_active_when_a_worker_leaves() {
-        let parts = parts(&[("0", 4, false), ("1", 4, true)]);
-        let first = again(&["a", "b"], &[], &parts, 1);
+        let subtopologies = subtopologies(&[("0", 4, false), ("1", 4, true)]);
+        let first = again(&["a", "b"], &[], &subtopologies, 1);
         assert_eq!(first.iter().map(|share| standby(share).len()).sum::<usize>(), 4);
-        let stateful =
-            |share: &Wanted| active(share).iter().filter(|(part, _)| part.as_str() == "1").count();
+        let stateful = |share: &Tasks| {
+            active(share).iter().filter(|(subtopology, _)| subtopology.as_str() == "1").count()
+        };
         assert_eq!(standby(&first[0]).len(), stateful(&first[1]));
-        assert_eq!(again(&["a", "b"], &first, &parts, 1), first);
-        let alone = again(&["a"], &first, &parts, 1);
+        assert_eq!(again(&["a", "b"], &first, &subtopologies, 1), first);
+        let alone = again(&["a"], &first, &subtopologies, 1);
         assert_eq!(counts(&alone), [(8, 0)]);
         // As many copies as there are processes for.
-        let many = again(&["a", "b", "c", "c"], &[], &parts, 5);
+        let many = again(&["a", "b", "c", "c"], &[], &subtopologies, 5);
         assert_eq!(many.iter().map(|share| standby(share).len()).sum::<usize>(), 8);
     }
 }

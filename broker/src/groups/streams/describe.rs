@@ -3,10 +3,10 @@
 #![forbid(unsafe_code)]
 
 use super::super::classic::Committer;
-use super::tasks::{Member, Role, Wanted, to_lists};
+use super::tasks::{Member, Role, Tasks, to_lists};
 use super::topology::reader_of;
 use super::{Code, StreamsGroup};
-use crate::groups::modern::parts_of;
+use crate::groups::modern::without_epochs;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::GroupId;
 use loglane_protocol::messages::streams_group_describe_response::{
@@ -44,7 +44,7 @@ impl StreamsGroup {
     /// Its topics have the partitions that they need, once that is known.
     fn described_topology(&self) -> Option<Topology> {
         let topology = self.topology.as_ref()?;
-        let plan = self.plan.as_ref().map(|(_, plan)| plan).filter(|plan| plan.trouble.is_none());
+        let plan = self.plan.as_ref().map(|(_, plan)| plan).filter(|plan| plan.not_ready.is_none());
         let topics = |topics: &[StoredTopic]| {
             let mut described: Vec<_> = topics
                 .iter()
@@ -69,20 +69,20 @@ impl StreamsGroup {
             names.sort();
             names.into_iter().map(Into::into).collect::<Vec<_>>()
         };
-        let mut parts: Vec<_> = topology
+        let mut subtopologies: Vec<_> = topology
             .subtopologies
             .iter()
-            .map(|part| {
+            .map(|subtopology| {
                 Subtopology::default()
-                    .with_subtopology_id(part.subtopology_id.clone())
-                    .with_source_topics(sorted(&part.source_topics))
-                    .with_repartition_sink_topics(sorted(&part.repartition_sink_topics))
-                    .with_state_changelog_topics(topics(&part.state_changelog_topics))
-                    .with_repartition_source_topics(topics(&part.repartition_source_topics))
+                    .with_subtopology_id(subtopology.subtopology_id.clone())
+                    .with_source_topics(sorted(&subtopology.source_topics))
+                    .with_repartition_sink_topics(sorted(&subtopology.repartition_sink_topics))
+                    .with_state_changelog_topics(topics(&subtopology.state_changelog_topics))
+                    .with_repartition_source_topics(topics(&subtopology.repartition_source_topics))
             })
             .collect();
-        parts.sort_by(|one, other| one.subtopology_id.cmp(&other.subtopology_id));
-        Some(Topology::default().with_epoch(topology.epoch).with_subtopologies(Some(parts)))
+        subtopologies.sort_by(|one, other| one.subtopology_id.cmp(&other.subtopology_id));
+        Some(Topology::default().with_epoch(topology.epoch).with_subtopologies(Some(subtopologies)))
     }
 
     /// Whether a member reads the topic.
@@ -98,43 +98,43 @@ impl StreamsGroup {
         topic: &str,
         partition: i32,
     ) -> Result<(), Code> {
-        let part = || reader_of(self.topology.as_ref()?, topic);
+        let subtopology = || reader_of(self.topology.as_ref()?, topic);
         self.members.check_partition(
             by,
-            || Some((Role::Active, part()?.subtopology_id.clone())),
+            || Some((Role::Active, subtopology()?.subtopology_id.clone())),
             partition,
         )
     }
 }
 
 fn described(id: &StrBytes, member: &Member) -> DescribedMember {
-    let Member { profile, current, target, .. } = member;
-    let tags = profile.client_tags.iter();
+    let Member { metadata, current, target, .. } = member;
+    let tags = metadata.client_tags.iter();
     let tags =
         tags.map(|tag| KeyValue::default().with_key(tag.key.clone()).with_value(tag.value.clone()));
-    let endpoint = profile.user_endpoint.as_ref();
+    let endpoint = metadata.user_endpoint.as_ref();
     let endpoint = endpoint.map(|endpoint| {
         Endpoint::default().with_host(endpoint.host.clone()).with_port(endpoint.port)
     });
     DescribedMember::default()
         .with_member_id(id.clone())
         .with_member_epoch(current.epoch)
-        .with_instance_id(profile.instance_id.clone())
-        .with_rack_id(profile.rack_id.clone())
-        .with_client_id(profile.client_id.clone())
-        .with_client_host(profile.client_host.clone())
-        .with_topology_epoch(profile.topology_epoch)
-        .with_process_id(profile.process_id.clone())
+        .with_instance_id(metadata.instance_id.clone())
+        .with_rack_id(metadata.rack_id.clone())
+        .with_client_id(metadata.client_id.clone())
+        .with_client_host(metadata.client_host.clone())
+        .with_topology_epoch(metadata.topology_epoch)
+        .with_process_id(metadata.process_id.clone())
         .with_user_endpoint(endpoint)
         .with_client_tags(tags.collect())
-        .with_assignment(assignment(&parts_of(&current.assigned)))
+        .with_assignment(assignment(&without_epochs(&current.assigned)))
         .with_target_assignment(assignment(target))
 }
 
-fn assignment(tasks: &Wanted) -> Assignment {
-    let [active, standby, warmup] = to_lists(tasks, |(_, part), all| {
+fn assignment(tasks: &Tasks) -> Assignment {
+    let [active, standby, warmup] = to_lists(tasks, |(_, subtopology), all| {
         TaskIds::default()
-            .with_subtopology_id(part.clone())
+            .with_subtopology_id(subtopology.clone())
             .with_partitions(all.iter().copied().collect())
     });
     Assignment::default()

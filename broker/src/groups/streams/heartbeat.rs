@@ -2,17 +2,17 @@
 
 #![forbid(unsafe_code)]
 
-use super::tasks::{Current, Role, Wanted, conflicts, from_lists, to_lists};
+use super::tasks::{CurrentAssignment, Role, Tasks, conflicts, from_lists, to_lists};
 use super::topology::{PARTITIONS_MAX, Plan, Status, sources};
-use super::{About, Around, Changes, Code, Refusal, StreamsGroup};
-use crate::groups::modern::{JOIN, pairs, parts_of, unknown};
+use super::{Changes, Code, GroupContext, RecordKey, Refusal, StreamsGroup};
+use crate::groups::modern::{JOIN, pairs, unknown, without_epochs};
 use bytes::{Bytes, BytesMut};
 use loglane_protocol::messages::create_topics_request::CreatableTopic;
 use loglane_protocol::messages::streams_group_heartbeat_request::{
-    TaskIds as OwnedTasks, Topology as SentTopology,
+    TaskIds as OwnedTaskIds, Topology as SentTopology,
 };
 use loglane_protocol::messages::streams_group_heartbeat_response::{
-    Endpoint, EndpointToPartitions, Status as SaidStatus, TaskIds, TopicPartition,
+    Endpoint, EndpointToPartitions, Status as WireStatus, TaskIds, TopicPartition,
 };
 use loglane_protocol::messages::streams_group_member_metadata_value::{
     Endpoint as StoredEndpoint, KeyValue,
@@ -32,14 +32,14 @@ const RECOVERY_LAG: i64 = 10_000;
 const STANDBYS: &str = "num.standby.replicas";
 
 /// A heartbeat, and who sends it.
-pub(in crate::groups) struct Beat<'a> {
+pub(in crate::groups) struct Heartbeat<'a> {
     pub(in crate::groups) request: &'a StreamsGroupHeartbeatRequest,
     pub(in crate::groups) client_id: StrBytes,
     pub(in crate::groups) client_host: StrBytes,
 }
 
 /// What comes of a heartbeat.
-pub(in crate::groups) struct Beaten {
+pub(in crate::groups) struct HeartbeatResult {
     pub(in crate::groups) response: StreamsGroupHeartbeatResponse,
     pub(in crate::groups) changes: Changes,
     /// Topics that the application needs, and the broker has to make.
@@ -49,60 +49,61 @@ pub(in crate::groups) struct Beaten {
 impl StreamsGroup {
     pub(in crate::groups) fn heartbeat(
         &mut self,
-        beat: &Beat<'_>,
-        around: &Around<'_>,
-    ) -> Result<Beaten, Refusal> {
-        let request = beat.request;
+        heartbeat: &Heartbeat<'_>,
+        context: &GroupContext<'_>,
+    ) -> Result<HeartbeatResult, Refusal> {
+        let request = heartbeat.request;
         let (id, owned) = (&request.member_id, owned(request)?);
-        let replaced = self.admit(request, owned.as_ref(), around)?;
+        let replaced = self.admit(request, owned.as_ref(), context)?;
         let new_topology = self.new_topology(request.topology.as_ref())?;
-        let new_plan = self.new_plan(new_topology.as_ref(), around)?;
+        let new_plan = self.new_plan(new_topology.as_ref(), context)?;
         let plan = new_plan.as_ref().or(self.plan.as_ref().map(|(_, plan)| plan));
         check_tasks(plan, owned.as_ref())?;
 
         // From here on nothing is refused, so that the group is what the log has of it.
         let mut changes = Changes::new();
-        if self.is_empty() && around.rules.initial_delay_ms > 0 && self.delay_due_ms.is_none() {
-            self.delay_due_ms = Some(around.now.steady_ms + around.rules.initial_delay_ms);
+        if self.is_empty() && context.rules.initial_delay_ms > 0 && self.delay_due_ms.is_none() {
+            self.delay_due_ms = Some(context.now.steady_ms + context.rules.initial_delay_ms);
         }
         let id = super::super::own(id);
         if let Some(replaced) = replaced {
             self.members.replace(&replaced, &id, &mut changes);
         }
         let before = self.members.get(&id).map(|member| member.current.clone());
-        let is_changed = self.update_profile(&id, beat, &mut changes);
+        let is_changed = self.update_metadata(&id, heartbeat, &mut changes);
         if let Some(topology) = &new_topology {
-            self.put(About::Topology, topology, &mut changes);
+            self.put(RecordKey::Topology, topology, &mut changes);
         }
         if let Some(plan) = new_plan {
-            self.plan = Some((around.topics_version, plan));
+            self.plan = Some((context.topics_version, plan));
         }
-        self.follow(is_changed, around, &mut changes);
-        let mut said = Vec::new();
+        self.follow(is_changed, context, &mut changes);
+        let mut statuses = Vec::new();
         if let Some((known, own)) = self.stale_epoch(&id) {
             let message = format!("the group has topology {known}, and the member {own}");
-            said.push(status(Status::StaleTopology, message));
+            statuses.push(status(Status::StaleTopology, message));
         }
-        if let Some(why) = self.share_out(around, &mut changes) {
-            said.push(status(Status::AssignmentDelayed, why.to_owned()));
+        if let Some(why) = self.update_targets(context, &mut changes) {
+            statuses.push(status(Status::AssignmentDelayed, why.to_owned()));
         }
         // No member gets tasks during the initial delay.
-        let nothing = Wanted::new();
+        let nothing = Tasks::new();
         let target = (self.target.assignment_epoch, self.delay_due_ms.map(|_| &nothing));
         changes.extend(self.members.reconcile(
             &id,
             target,
             owned.as_ref(),
-            around.now.steady_ms,
+            context.now.steady_ms,
             conflicts,
         ));
         if request.shutdown_application {
             self.stop(&id);
         }
-        let response = self.answer(&id, before.as_ref(), owned.as_ref(), request, around, said);
+        let response =
+            self.response_for(&id, before.as_ref(), owned.as_ref(), request, context, statuses);
         let plan = self.plan.as_ref().map(|(_, plan)| plan);
         let missing = plan.map(|plan| plan.missing.clone()).unwrap_or_default();
-        Ok(Beaten { response: response?, changes, missing })
+        Ok(HeartbeatResult { response: response?, changes, missing })
     }
 
     /// The topology that a member brings, if the group has none. A member with an older one is let in, and told.
@@ -130,12 +131,12 @@ impl StreamsGroup {
     fn new_plan(
         &self,
         new: Option<&StreamsGroupTopologyValue>,
-        around: &Around<'_>,
+        context: &GroupContext<'_>,
     ) -> Result<Option<Plan>, Refusal> {
-        let is_known = self.plan.as_ref().is_some_and(|(seen, _)| *seen == around.topics_version);
+        let is_known = self.plan.as_ref().is_some_and(|(seen, _)| *seen == context.topics_version);
         match new.or(self.topology.as_ref()) {
             Some(_) if new.is_none() && is_known => Ok(None),
-            Some(topology) => Plan::new(topology, around.topic).map(Some),
+            Some(topology) => Plan::new(topology, context.topic).map(Some),
             None => {
                 let message = "the group has no topology: the member has to join again".to_owned();
                 Err(Refusal { code: Code::FencedMemberEpoch, message })
@@ -144,65 +145,70 @@ impl StreamsGroup {
     }
 
     /// Takes in what the member says of itself. True if tasks have to be shared out anew for that.
-    fn update_profile(&mut self, id: &StrBytes, beat: &Beat<'_>, changes: &mut Changes) -> bool {
-        let request = beat.request;
-        let known = self.members.get(id).map(|member| &member.profile);
-        let mut profile = known.cloned().unwrap_or_else(|| {
+    fn update_metadata(
+        &mut self,
+        id: &StrBytes,
+        heartbeat: &Heartbeat<'_>,
+        changes: &mut Changes,
+    ) -> bool {
+        let request = heartbeat.request;
+        let known = self.members.get(id).map(|member| &member.metadata);
+        let mut metadata = known.cloned().unwrap_or_else(|| {
             StreamsGroupMemberMetadataValue::default()
                 .with_instance_id(None)
                 .with_rack_id(None)
                 .with_topology_epoch(-1)
         });
         if request.instance_id.is_some() {
-            profile.instance_id.clone_from(&request.instance_id);
+            metadata.instance_id.clone_from(&request.instance_id);
         }
         if request.rack_id.is_some() {
-            profile.rack_id.clone_from(&request.rack_id);
+            metadata.rack_id.clone_from(&request.rack_id);
         }
         if request.rebalance_timeout_ms != -1 {
-            profile.rebalance_timeout_ms = request.rebalance_timeout_ms;
+            metadata.rebalance_timeout_ms = request.rebalance_timeout_ms;
         }
         if let Some(topology) = &request.topology {
-            profile.topology_epoch = topology.epoch;
+            metadata.topology_epoch = topology.epoch;
         }
         if let Some(process) = &request.process_id {
-            profile.process_id = process.clone();
+            metadata.process_id = process.clone();
         }
         if let Some(endpoint) = &request.user_endpoint {
             let stored = StoredEndpoint::default().with_host(endpoint.host.clone());
-            profile.user_endpoint = Some(stored.with_port(endpoint.port));
+            metadata.user_endpoint = Some(stored.with_port(endpoint.port));
         }
         if let Some(tags) = &request.client_tags {
             let tags = tags.iter().map(|tag| {
                 KeyValue::default().with_key(tag.key.clone()).with_value(tag.value.clone())
             });
-            profile.client_tags = tags.collect();
-            profile.client_tags.sort_by(|one, other| one.key.cmp(&other.key));
+            metadata.client_tags = tags.collect();
+            metadata.client_tags.sort_by(|one, other| one.key.cmp(&other.key));
         }
-        (profile.client_id, profile.client_host) =
-            (beat.client_id.clone(), beat.client_host.clone());
-        if known == Some(&profile) {
+        (metadata.client_id, metadata.client_host) =
+            (heartbeat.client_id.clone(), heartbeat.client_host.clone());
+        if known == Some(&metadata) {
             return false;
         }
         // A static member may come back from another address.
         let is_same = |known: &StreamsGroupMemberMetadataValue| {
-            known.topology_epoch == profile.topology_epoch
-                && known.rack_id == profile.rack_id
-                && known.client_tags == profile.client_tags
-                && known.process_id == profile.process_id
+            known.topology_epoch == metadata.topology_epoch
+                && known.rack_id == metadata.rack_id
+                && known.client_tags == metadata.client_tags
+                && known.process_id == metadata.process_id
         };
-        let is_static = profile.instance_id.is_some();
+        let is_static = metadata.instance_id.is_some();
         let has_changed = !known.is_some_and(|known| is_static && is_same(known));
-        self.put(About::Profile(id.clone()), &profile, changes);
+        self.put(RecordKey::Member(id.clone()), &metadata, changes);
         has_changed
     }
 
     /// Starts a new epoch if a member, a topic or a setting has changed.
-    fn follow(&mut self, is_changed: bool, around: &Around<'_>, changes: &mut Changes) {
+    fn follow(&mut self, is_changed: bool, context: &GroupContext<'_>, changes: &mut Changes) {
         let Some((_, plan)) = &self.plan else { return };
         let epoch = self.topology.as_ref().map(|topology| topology.epoch);
-        let valid_epoch = epoch.filter(|_| plan.trouble.is_none()).unwrap_or(-1);
-        let standbys = StrBytes::from_string(around.rules.standbys.to_string());
+        let valid_epoch = epoch.filter(|_| plan.not_ready.is_none()).unwrap_or(-1);
+        let standbys = StrBytes::from_string(context.rules.standbys.to_string());
         let setting = LastAssignmentConfig::default()
             .with_key(StrBytes::from_static_str(STANDBYS))
             .with_value(standbys);
@@ -220,37 +226,37 @@ impl StreamsGroup {
     /// The epochs of the group's topology and of the member's, if that is an older one.
     fn stale_epoch(&self, id: &StrBytes) -> Option<(i32, i32)> {
         let (known, own) =
-            (self.topology.as_ref()?.epoch, self.members.get(id)?.profile.topology_epoch);
+            (self.topology.as_ref()?.epoch, self.members.get(id)?.metadata.topology_epoch);
         (own < known).then_some((known, own))
     }
 
-    fn answer(
+    fn response_for(
         &mut self,
         id: &StrBytes,
-        before: Option<&Current>,
-        owned: Option<&Wanted>,
+        before: Option<&CurrentAssignment>,
+        owned: Option<&Tasks>,
         request: &StreamsGroupHeartbeatRequest,
-        around: &Around<'_>,
-        mut said: Vec<SaidStatus>,
+        context: &GroupContext<'_>,
+        mut statuses: Vec<WireStatus>,
     ) -> Result<StreamsGroupHeartbeatResponse, Refusal> {
         let Some(member) = self.members.get_mut(id) else { return Err(unknown(id)) };
-        member.renew(around.now.steady_ms, around.rules.session_timeout_ms);
-        let (current, has_endpoint) = (&member.current, member.profile.user_endpoint.is_some());
+        member.renew(context.now.steady_ms, context.rules.session_timeout_ms);
+        let (current, has_endpoint) = (&member.current, member.metadata.user_endpoint.is_some());
         let mut response = StreamsGroupHeartbeatResponse::default()
             .with_member_id(id.clone())
             .with_member_epoch(current.epoch)
-            .with_heartbeat_interval_ms(around.rules.heartbeat_interval_ms)
+            .with_heartbeat_interval_ms(context.rules.heartbeat_interval_ms)
             .with_task_offset_interval_ms(TASK_OFFSETS_MS)
             .with_acceptable_recovery_lag(RECOVERY_LAG);
         let is_new = request.member_epoch == JOIN
             || before.is_none_or(|before| before.assigned != current.assigned);
         // A member with its previous epoch, or with other tasks than it was given, may have missed an answer.
         let has_missed = before.is_some_and(|before| before.epoch != request.member_epoch)
-            || owned.is_some_and(|owned| parts_of(&current.assigned) != *owned);
+            || owned.is_some_and(|owned| without_epochs(&current.assigned) != *owned);
         if is_new || has_missed {
-            let [active, standby, warmup] = to_lists(&current.assigned, |(_, part), all| {
+            let [active, standby, warmup] = to_lists(&current.assigned, |(_, subtopology), all| {
                 TaskIds::default()
-                    .with_subtopology_id(part.clone())
+                    .with_subtopology_id(subtopology.clone())
                     .with_partitions(all.keys().copied().collect())
             })
             .map(Some);
@@ -261,29 +267,31 @@ impl StreamsGroup {
             self.endpoints_epoch += i32::from(has_endpoint && is_new);
         }
         if self.endpoints_epoch != request.endpoint_information_epoch {
-            response.partitions_by_user_endpoint = Some(self.endpoints(around));
+            response.partitions_by_user_endpoint = Some(self.endpoints(context));
         }
         response.endpoint_information_epoch = self.endpoints_epoch;
-        if let Some((why, message)) = self.plan.as_ref().and_then(|(_, plan)| plan.trouble.as_ref())
+        if let Some((why, message)) =
+            self.plan.as_ref().and_then(|(_, plan)| plan.not_ready.as_ref())
         {
-            said.push(status(*why, message.clone()));
+            statuses.push(status(*why, message.clone()));
         }
-        if let Some(stopped_by) = &self.stopped_by {
-            let message = format!("member {stopped_by} has stopped the whole application");
-            said.push(status(Status::ShutDown, message));
+        if let Some(shutdown_by) = &self.shutdown_by {
+            let message = format!("member {shutdown_by} has stopped the whole application");
+            statuses.push(status(Status::ShutDown, message));
         }
-        Ok(response.with_status(Some(said)))
+        Ok(response.with_status(Some(statuses)))
     }
 
     /// Where the state of each partition can be asked for.
-    fn endpoints(&self, around: &Around<'_>) -> Vec<EndpointToPartitions> {
+    fn endpoints(&self, context: &GroupContext<'_>) -> Vec<EndpointToPartitions> {
         let topology = self.topology.iter().flat_map(|topology| &topology.subtopologies);
-        let topics_of = |current: &Current, role: Role| -> Vec<TopicPartition> {
-            let parts =
-                topology.clone().flat_map(|part| sources(part).map(move |topic| (part, topic)));
-            let topics = parts.filter_map(|(part, topic)| {
-                let (_, count) = (around.topic)(topic)?;
-                let own = current.assigned.get(&(role, part.subtopology_id.clone()))?;
+        let topics_of = |current: &CurrentAssignment, role: Role| -> Vec<TopicPartition> {
+            let subtopologies = topology.clone().flat_map(|subtopology| {
+                sources(subtopology).map(move |topic| (subtopology, topic))
+            });
+            let topics = subtopologies.filter_map(|(subtopology, topic)| {
+                let (_, count) = (context.topic)(topic)?;
+                let own = current.assigned.get(&(role, subtopology.subtopology_id.clone()))?;
                 let partitions: Vec<i32> =
                     own.range(..count).map(|(partition, _)| *partition).collect();
                 let found = TopicPartition::default().with_topic(topic.clone().into());
@@ -292,7 +300,7 @@ impl StreamsGroup {
             topics.collect()
         };
         let endpoints = self.members.values().filter_map(|member| {
-            let endpoint = member.profile.user_endpoint.as_ref()?;
+            let endpoint = member.metadata.user_endpoint.as_ref()?;
 
             let endpoint =
                 Endpoint::default().with_host(endpoint.host.clone()).with_port(endpoint.port);
@@ -306,22 +314,26 @@ impl StreamsGroup {
     }
 }
 
-fn status(status: Status, detail: String) -> SaidStatus {
-    let said = SaidStatus::default().with_status_code(status as i8);
-    said.with_status_detail(StrBytes::from_string(detail))
+fn status(status: Status, detail: String) -> WireStatus {
+    let statuses = WireStatus::default().with_status_code(status as i8);
+    statuses.with_status_detail(StrBytes::from_string(detail))
 }
 
 /// What a member says that it has. It says all of it, or nothing.
-fn owned(request: &StreamsGroupHeartbeatRequest) -> Result<Option<Wanted>, Refusal> {
-    let said = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
-    let [Some(active), Some(standby), Some(warmup)] = said else { return Ok(None) };
+fn owned(request: &StreamsGroupHeartbeatRequest) -> Result<Option<Tasks>, Refusal> {
+    let lists = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
+    let [Some(active), Some(standby), Some(warmup)] = lists else { return Ok(None) };
     let lists = [active, standby, warmup].map(Vec::as_slice);
-    let count = |list: &[OwnedTasks]| list.iter().map(|part| part.partitions.len()).sum::<usize>();
+    let count = |list: &[OwnedTaskIds]| {
+        list.iter().map(|subtopology| subtopology.partitions.len()).sum::<usize>()
+    };
     if lists.into_iter().any(|list| count(list) > PARTITIONS_MAX) {
         let message = format!("no topology has more than {PARTITIONS_MAX} tasks");
         return Err(Refusal { code: Code::InvalidRequest, message });
     }
-    Ok(Some(from_lists(lists, |_, part| (part.subtopology_id.clone(), part.partitions.clone()))))
+    Ok(Some(from_lists(lists, |_, subtopology| {
+        (subtopology.subtopology_id.clone(), subtopology.partitions.clone())
+    })))
 }
 
 /// The topology as the log has it: in the same bytes as the request.
@@ -333,18 +345,22 @@ fn stored(topology: &SentTopology) -> Option<StreamsGroupTopologyValue> {
 
 /// The order of the parts means nothing.
 fn is_same(one: &StreamsGroupTopologyValue, other: &StreamsGroupTopologyValue) -> bool {
-    let has = |part| other.subtopologies.contains(part);
+    let has = |subtopology| other.subtopologies.contains(subtopology);
     one.epoch == other.epoch
         && one.subtopologies.len() == other.subtopologies.len()
         && one.subtopologies.iter().all(has)
 }
 
 /// Nobody can have a task that the topology does not have.
-fn check_tasks(plan: Option<&Plan>, owned: Option<&Wanted>) -> Result<(), Refusal> {
-    let Some(plan) = plan.filter(|plan| plan.trouble.is_none()) else { return Ok(()) };
-    for ((_, part), number) in owned.into_iter().flat_map(pairs) {
-        if plan.parts.get(part).is_none_or(|known| !(0..known.tasks).contains(&number)) {
-            let message = format!("the topology has no task {part}_{number}");
+fn check_tasks(plan: Option<&Plan>, owned: Option<&Tasks>) -> Result<(), Refusal> {
+    let Some(plan) = plan.filter(|plan| plan.not_ready.is_none()) else { return Ok(()) };
+    for ((_, subtopology), partition) in owned.into_iter().flat_map(pairs) {
+        if plan
+            .subtopologies
+            .get(subtopology)
+            .is_none_or(|known| !(0..known.tasks).contains(&partition))
+        {
+            let message = format!("the topology has no task {subtopology}_{partition}");
             return Err(Refusal { code: Code::InvalidRequest, message });
         }
     }

@@ -2,9 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::tasks::Wanted;
-use super::{Around, Changes, Code, Refusal, StreamsGroup};
-use crate::groups::modern::{AWAY, JOIN};
+use super::tasks::Tasks;
+use super::{Changes, Code, GroupContext, Refusal, StreamsGroup};
+use crate::groups::modern::{JOIN, STATIC_LEAVE};
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::StreamsGroupHeartbeatRequest;
 
@@ -13,27 +13,29 @@ impl StreamsGroup {
     pub(super) fn admit(
         &self,
         request: &StreamsGroupHeartbeatRequest,
-        owned: Option<&Wanted>,
-        around: &Around<'_>,
+        owned: Option<&Tasks>,
+        context: &GroupContext<'_>,
     ) -> Result<Option<StrBytes>, Refusal> {
         let (id, epoch) = (&request.member_id, request.member_epoch);
         let instance = request.instance_id.as_ref();
         if epoch == JOIN {
             return match instance.and_then(|instance| self.members.of_instance(instance)) {
-                Some((known, member)) if member.current.epoch == AWAY => Ok(Some(known.clone())),
+                Some((known, member)) if member.current.epoch == STATIC_LEAVE => {
+                    Ok(Some(known.clone()))
+                }
                 Some((known, _)) if known != id => {
                     let message =
                         format!("member {known} has not left, which has the same instance id");
                     Err(Refusal::new(Code::UnreleasedInstanceId, message))
                 }
                 None if !self.members.contains_key(id) => {
-                    self.members.check_room(around.rules.members_max).map(|()| None)
+                    self.members.check_room(context.rules.members_max).map(|()| None)
                 }
                 _ => Ok(None),
             };
         }
         // A member that reports no tasks has no others than it is assigned.
-        self.members.find(id, instance)?.check_heartbeat(epoch, owned.or(Some(&Wanted::new())))?;
+        self.members.find(id, instance)?.check_heartbeat(epoch, owned.or(Some(&Tasks::new())))?;
         Ok(None)
     }
 
@@ -47,8 +49,8 @@ impl StreamsGroup {
         if request.shutdown_application {
             self.stop(id);
         }
-        if request.member_epoch != AWAY {
-            return Ok(self.give_up(std::slice::from_ref(id)));
+        if request.member_epoch != STATIC_LEAVE {
+            return Ok(self.remove_members(std::slice::from_ref(id)));
         }
         let assigned = self
             .members
@@ -56,23 +58,23 @@ impl StreamsGroup {
             .into_iter()
             .flat_map(|member| member.current.assigned.values_mut());
         assigned.flatten().for_each(|(_, epoch)| *epoch = 0);
-        Ok(self.members.set_away(id))
+        Ok(self.members.leave_temporarily(id))
     }
 
     /// A member wants the whole application to stop. The others are told as long as somebody is there.
     pub(super) fn stop(&mut self, id: &StrBytes) {
-        if self.stopped_by.is_none() {
+        if self.shutdown_by.is_none() {
             tracing::info!(member = %id, "a member of a streams group stops the whole application");
-            self.stopped_by = Some(id.clone());
+            self.shutdown_by = Some(id.clone());
         }
     }
 
     /// Takes members out. What they had is free.
-    fn give_up(&mut self, ids: &[StrBytes]) -> Changes {
+    fn remove_members(&mut self, ids: &[StrBytes]) -> Changes {
         let mut changes = Changes::new();
         ids.iter().for_each(|id| drop(self.members.take_out(id, &mut changes)));
         if self.members.is_empty() {
-            self.stopped_by = None;
+            self.shutdown_by = None;
         }
         self.begin_epoch(self.value.clone(), &mut changes);
         changes
@@ -80,12 +82,13 @@ impl StreamsGroup {
 
     /// Gives up members that were silent for too long, or have not given back what others wait for. Shares out when the first members have
     /// waited long enough.
-    pub(in crate::groups) fn tick(&mut self, around: &Around<'_>) -> Changes {
-        let now_ms = around.now.steady_ms;
+    pub(in crate::groups) fn tick(&mut self, context: &GroupContext<'_>) -> Changes {
+        let now_ms = context.now.steady_ms;
         let expired = self.members.expired(now_ms);
-        let mut changes = if expired.is_empty() { Changes::new() } else { self.give_up(&expired) };
+        let mut changes =
+            if expired.is_empty() { Changes::new() } else { self.remove_members(&expired) };
         if self.delay_due_ms.take_if(|due_ms| *due_ms <= now_ms).is_some() && !self.is_empty() {
-            self.share_out(around, &mut changes);
+            self.update_targets(context, &mut changes);
         }
         changes
     }

@@ -24,15 +24,15 @@ mod tasks;
 mod tests;
 mod topology;
 
-pub(super) use heartbeat::{Beat, Beaten};
-pub(super) use records::About;
+pub(super) use heartbeat::{Heartbeat, HeartbeatResult};
+pub(super) use records::RecordKey;
 
 use super::Code;
 use super::consumer::Refusal;
 use super::modern::Members;
 use crate::clock::{LastUse, Now};
 use crate::configs::StreamsRules;
-use assign::Worker;
+use assign::MemberSpec;
 use loglane::Uuid;
 use loglane_protocol::messages::{
     StreamsGroupMemberMetadataValue, StreamsGroupMetadataValue,
@@ -45,13 +45,13 @@ use std::collections::BTreeMap;
 use topology::Plan;
 
 /// Records to write.
-pub(super) type Changes = super::recorded::Changes<About>;
+pub(super) type Changes = super::recorded::Changes<RecordKey>;
 
 /// The epochs of a group that nobody has joined, and of its target. Members never have epoch 0, with which they would join.
 const FIRST: i32 = 1;
 
 /// What is around a group.
-pub(super) struct Around<'a> {
+pub(super) struct GroupContext<'a> {
     pub(super) now: Now,
     pub(super) rules: StreamsRules,
     /// Changes with each topic that is made, grown or deleted.
@@ -73,7 +73,7 @@ pub(crate) struct StreamsGroup {
     /// Until when the first member waits for others.
     delay_due_ms: Option<i64>,
     /// A member wants the whole application to stop.
-    stopped_by: Option<StrBytes>,
+    shutdown_by: Option<StrBytes>,
     /// Changes when members with an address for queries get other tasks.
     endpoints_epoch: i32,
 }
@@ -89,7 +89,7 @@ impl Default for StreamsGroup {
             plan: None,
             made: None,
             delay_due_ms: None,
-            stopped_by: None,
+            shutdown_by: None,
             endpoints_epoch: 0,
         }
     }
@@ -101,20 +101,24 @@ impl StreamsGroup {
     }
 
     /// Changes one record of the group, and the group by it.
-    fn put(&mut self, about: About, value: &impl Message, changes: &mut Changes) {
+    fn put(&mut self, record: RecordKey, value: &impl Message, changes: &mut Changes) {
         let value = records::write(value);
-        self.replay(about.clone(), Some(&value));
-        changes.push((about, Some(value)));
+        self.replay(record.clone(), Some(&value));
+        changes.push((record, Some(value)));
     }
 
     /// Starts a new epoch, with what was found out about the topics.
     fn begin_epoch(&mut self, value: StreamsGroupMetadataValue, changes: &mut Changes) {
         let epoch = self.value.epoch + 1;
-        self.put(About::Group, &value.with_epoch(epoch), changes);
+        self.put(RecordKey::Group, &value.with_epoch(epoch), changes);
     }
 
     /// Gives each member its target, if the group has changed since the last time. Otherwise says what it waits for.
-    fn share_out(&mut self, around: &Around<'_>, changes: &mut Changes) -> Option<&'static str> {
+    fn update_targets(
+        &mut self,
+        context: &GroupContext<'_>,
+        changes: &mut Changes,
+    ) -> Option<&'static str> {
         if self.delay_due_ms.is_some() {
             return Some(
                 "the group waits for more members (group.streams.initial.rebalance.delay.ms)",
@@ -123,9 +127,9 @@ impl StreamsGroup {
         if self.target.assignment_epoch >= self.value.epoch {
             return None;
         }
-        let interval_ms = around.rules.assignment_interval_ms;
+        let interval_ms = context.rules.assignment_interval_ms;
         // A date that lies ahead is a clock that was set: nobody waits for that.
-        let is_recent = |made: LastUse| (0..interval_ms).contains(&made.age_ms(around.now));
+        let is_recent = |made: LastUse| (0..interval_ms).contains(&made.age_ms(context.now));
         if self.made.is_some_and(is_recent) {
             return Some(
                 "the last assignment is too recent (group.streams.assignment.interval.ms)",
@@ -133,23 +137,28 @@ impl StreamsGroup {
         }
         let nothing = BTreeMap::new();
         let plan = self.plan.as_ref().map(|(_, plan)| plan);
-        let parts = plan.filter(|plan| plan.trouble.is_none()).map_or(&nothing, |plan| &plan.parts);
-        let workers = self.members.values();
-        let workers = workers
-            .map(|member| Worker { process: &member.profile.process_id, before: &member.target });
-        let targets = assign::assign(&workers.collect::<Vec<_>>(), parts, around.rules.standbys);
+        let subtopologies = plan
+            .filter(|plan| plan.not_ready.is_none())
+            .map_or(&nothing, |plan| &plan.subtopologies);
+        let members = self.members.values();
+        let members = members.map(|member| MemberSpec {
+            process: &member.metadata.process_id,
+            before: &member.target,
+        });
+        let targets =
+            assign::assign(&members.collect::<Vec<_>>(), subtopologies, context.rules.standbys);
         let members = self.members.iter().zip(targets);
         let changed =
             members.filter(|((_, member), target)| !member.has_target || member.target != *target);
         let changed: Vec<_> = changed.map(|((id, _), target)| (id.clone(), target)).collect();
         for (id, target) in changed {
-            self.put(About::Target(id), &records::to_target(&target), changes);
+            self.put(RecordKey::Target(id), &records::to_target(&target), changes);
         }
         let target = StreamsGroupTargetAssignmentMetadataValue::default()
             .with_assignment_epoch(self.value.epoch)
-            .with_assignment_timestamp(around.now.date_ms);
-        self.put(About::TargetEpoch, &target, changes);
-        self.made = Some(around.now.into());
+            .with_assignment_timestamp(context.now.date_ms);
+        self.put(RecordKey::TargetEpoch, &target, changes);
+        self.made = Some(context.now.into());
         None
     }
 }

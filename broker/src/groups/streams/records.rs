@@ -12,15 +12,15 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::modern::{Held, Protocol, State, with_epochs};
-use super::super::recorded::Subject;
+use super::super::modern::{AssignmentEpochs, MemberState, Protocol, with_epochs};
+use super::super::recorded::GroupRecordKey;
 pub(super) use super::super::recorded::write;
-use super::tasks::{Current, Key, Role, Wanted, from_lists, to_lists};
+use super::tasks::{CurrentAssignment, Key, Role, Tasks, from_lists, to_lists};
 pub(super) use crate::coordinator::read_value as read;
 use bytes::Bytes;
 use loglane_protocol::StrBytes;
-use loglane_protocol::messages::streams_group_current_member_assignment_value::TaskIds as HeldTasks;
-use loglane_protocol::messages::streams_group_target_assignment_member_value::TaskIds as WantedTasks;
+use loglane_protocol::messages::streams_group_current_member_assignment_value::TaskIds as CurrentTaskIds;
+use loglane_protocol::messages::streams_group_target_assignment_member_value::TaskIds as TargetTaskIds;
 use loglane_protocol::messages::{
     StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
     StreamsGroupTargetAssignmentMemberValue,
@@ -28,56 +28,57 @@ use loglane_protocol::messages::{
 
 /// What a record of a streams group is about.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(in crate::groups) enum About {
+pub(in crate::groups) enum RecordKey {
     Group,
-    Profile(StrBytes),
+    Member(StrBytes),
     TargetEpoch,
     Target(StrBytes),
     Current(StrBytes),
     Topology,
 }
 
-impl Subject for About {
-    fn new(kind: i16, member: Option<StrBytes>) -> Option<About> {
+impl GroupRecordKey for RecordKey {
+    fn new(kind: i16, member: Option<StrBytes>) -> Option<RecordKey> {
         Some(match kind {
-            17 => About::Group,
-            19 => About::Profile(member?),
-            20 => About::TargetEpoch,
-            21 => About::Target(member?),
-            22 => About::Current(member?),
-            23 => About::Topology,
+            17 => RecordKey::Group,
+            19 => RecordKey::Member(member?),
+            20 => RecordKey::TargetEpoch,
+            21 => RecordKey::Target(member?),
+            22 => RecordKey::Current(member?),
+            23 => RecordKey::Topology,
             _ => return None,
         })
     }
 
-    fn parts(&self) -> (i16, Option<&StrBytes>) {
+    fn fields(&self) -> (i16, Option<&StrBytes>) {
         match self {
-            About::Group => (17, None),
-            About::Profile(member) => (19, Some(member)),
-            About::TargetEpoch => (20, None),
-            About::Target(member) => (21, Some(member)),
-            About::Current(member) => (22, Some(member)),
-            About::Topology => (23, None),
+            RecordKey::Group => (17, None),
+            RecordKey::Member(member) => (19, Some(member)),
+            RecordKey::TargetEpoch => (20, None),
+            RecordKey::Target(member) => (21, Some(member)),
+            RecordKey::Current(member) => (22, Some(member)),
+            RecordKey::Topology => (23, None),
         }
     }
 }
 
 impl Protocol for StreamsGroupMemberMetadataValue {
     type Key = Key;
-    type About = About;
-    const RECORDS: [fn(StrBytes) -> About; 3] = [About::Profile, About::Target, About::Current];
+    type RecordKey = RecordKey;
+    const RECORDS: [fn(StrBytes) -> RecordKey; 3] =
+        [RecordKey::Member, RecordKey::Target, RecordKey::Current];
 
     fn write(&self) -> Bytes {
         write(self)
     }
 
-    fn write_target(target: &Wanted) -> Bytes {
+    fn write_target(target: &Tasks) -> Bytes {
         write(&to_target(target))
     }
 
-    fn write_current(current: &Current) -> Bytes {
-        let lists = |held: &Held<Key>| {
-            to_lists(held, |key, all| HeldTasks {
+    fn write_current(current: &CurrentAssignment) -> Bytes {
+        let lists = |held: &AssignmentEpochs<Key>| {
+            to_lists(held, |key, all| CurrentTaskIds {
                 subtopology_id: key.1.clone(),
                 partitions: all.keys().copied().collect(),
                 assignment_epochs: Some(
@@ -113,37 +114,45 @@ impl Protocol for StreamsGroupMemberMetadataValue {
     }
 }
 
-pub(super) fn from_target(value: &StreamsGroupTargetAssignmentMemberValue) -> Wanted {
-    from_lists([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks], |_, part| {
-        (part.subtopology_id.clone(), part.partitions.clone())
-    })
+pub(super) fn from_target(value: &StreamsGroupTargetAssignmentMemberValue) -> Tasks {
+    from_lists(
+        [&value.active_tasks, &value.standby_tasks, &value.warmup_tasks],
+        |_, subtopology| (subtopology.subtopology_id.clone(), subtopology.partitions.clone()),
+    )
 }
 
-pub(super) fn to_target(wanted: &Wanted) -> StreamsGroupTargetAssignmentMemberValue {
-    let [active_tasks, standby_tasks, warmup_tasks] = to_lists(wanted, |(_, part), all| {
-        WantedTasks { subtopology_id: part.clone(), partitions: all.iter().copied().collect() }
-    });
+pub(super) fn to_target(target: &Tasks) -> StreamsGroupTargetAssignmentMemberValue {
+    let [active_tasks, standby_tasks, warmup_tasks] =
+        to_lists(target, |(_, subtopology), all| TargetTaskIds {
+            subtopology_id: subtopology.clone(),
+            partitions: all.iter().copied().collect(),
+        });
     StreamsGroupTargetAssignmentMemberValue { active_tasks, standby_tasks, warmup_tasks }
 }
 
 /// `None` if the member is in a state that is not known: it has to join again.
-pub(super) fn from_current(value: &StreamsGroupCurrentMemberAssignmentValue) -> Option<Current> {
-    let read = |role, part: &HeldTasks| {
+pub(super) fn from_current(
+    value: &StreamsGroupCurrentMemberAssignmentValue,
+) -> Option<CurrentAssignment> {
+    let read = |role, subtopology: &CurrentTaskIds| {
         let (epochs, member_epoch) = match role {
-            Role::Active => (part.assignment_epochs.as_deref(), value.member_epoch),
+            Role::Active => (subtopology.assignment_epochs.as_deref(), value.member_epoch),
             Role::Standby | Role::Warmup => (None, 0),
         };
-        (part.subtopology_id.clone(), with_epochs(&part.partitions, epochs, member_epoch))
+        (
+            subtopology.subtopology_id.clone(),
+            with_epochs(&subtopology.partitions, epochs, member_epoch),
+        )
     };
     let revoking: [&[_]; 3] = [
         &value.active_tasks_pending_revocation,
         &value.standby_tasks_pending_revocation,
         &value.warmup_tasks_pending_revocation,
     ];
-    Some(Current {
+    Some(CurrentAssignment {
         epoch: value.member_epoch,
         previous_epoch: value.previous_member_epoch,
-        state: State::from_code(value.state)?,
+        state: MemberState::from_code(value.state)?,
         assigned: from_lists(
             [&value.active_tasks, &value.standby_tasks, &value.warmup_tasks],
             read,
@@ -189,14 +198,14 @@ mod tests {
         assert_eq!(again::<StreamsGroupTopologyValue>(TOPOLOGY).subtopologies.len(), 1);
         let (active, standby) = ((Role::Active, "0".into()), (Role::Standby, "1".into()));
 
-        let wanted = from_target(&again(TARGET));
-        assert_eq!(wanted, [(active.clone(), [0, 2].into()), (standby, [1].into())].into());
-        assert_eq!(write(&to_target(&wanted)), bytes(TARGET));
+        let target = from_target(&again(TARGET));
+        assert_eq!(target, [(active.clone(), [0, 2].into()), (standby, [1].into())].into());
+        assert_eq!(write(&to_target(&target)), bytes(TARGET));
 
         let current = from_current(&again(CURRENT)).unwrap();
         assert_eq!(
             (current.epoch, current.previous_epoch, current.state),
-            (7, 6, State::Unrevoked)
+            (7, 6, MemberState::Unrevoked)
         );
         assert_eq!(current.assigned[&active], [(0, 5), (2, 7)].into());
         assert_eq!(current.revoking[&active], [(1, 3)].into());
@@ -208,11 +217,11 @@ mod tests {
 
     #[test]
     fn keys_are_those_of_kafka() {
-        assert_eq!(About::Group.key("g"), bytes("0011000167"));
-        assert_eq!(About::Current("m".into()).key("g"), bytes("001600016700016d"));
-        for about in [About::Profile("m".into()), About::TargetEpoch, About::Topology] {
-            let key = Key::read(&about.key("g"));
-            assert_eq!(key, Some(Key::Streams { group: "g".into(), about }));
+        assert_eq!(RecordKey::Group.key("g"), bytes("0011000167"));
+        assert_eq!(RecordKey::Current("m".into()).key("g"), bytes("001600016700016d"));
+        for record in [RecordKey::Member("m".into()), RecordKey::TargetEpoch, RecordKey::Topology] {
+            let key = Key::read(&record.key("g"));
+            assert_eq!(key, Some(Key::Streams { group: "g".into(), record }));
         }
     }
 }

@@ -5,31 +5,35 @@
 use super::super::recorded::Recorded;
 
 use super::records::{from_current, from_target, read, write};
-use super::{About, Around, Changes, StreamsGroup};
+use super::{Changes, GroupContext, RecordKey, StreamsGroup};
 use crate::clock::LastUse;
 
 impl StreamsGroup {
     /// Takes in a record. `None` if it cannot be read.
-    pub(in crate::groups) fn replay(&mut self, about: About, value: Option<&[u8]>) -> Option<()> {
+    pub(in crate::groups) fn replay(
+        &mut self,
+        record: RecordKey,
+        value: Option<&[u8]>,
+    ) -> Option<()> {
         let Some(value) = value else {
-            self.replay_tombstone(about);
+            self.replay_tombstone(record);
             return Some(());
         };
-        match about {
-            About::Group => self.value = read(value)?,
-            About::TargetEpoch => {
+        match record {
+            RecordKey::Group => self.value = read(value)?,
+            RecordKey::TargetEpoch => {
                 self.target = read(value)?;
                 let made_ms = self.target.assignment_timestamp;
                 self.made = (made_ms != 0).then(|| LastUse::stored(made_ms));
             }
-            About::Topology => (self.topology, self.plan) = (Some(read(value)?), None),
-            About::Profile(id) => self.members.entry(id).or_default().profile = read(value)?,
-            About::Target(id) => {
+            RecordKey::Topology => (self.topology, self.plan) = (Some(read(value)?), None),
+            RecordKey::Member(id) => self.members.entry(id).or_default().metadata = read(value)?,
+            RecordKey::Target(id) => {
                 let target = from_target(&read(value)?);
                 let member = self.members.entry(id).or_default();
                 (member.target, member.has_target) = (target, true);
             }
-            About::Current(id) => {
+            RecordKey::Current(id) => {
                 let current = from_current(&read(value)?)?;
                 self.members.entry(id).or_default().current = current;
             }
@@ -37,53 +41,55 @@ impl StreamsGroup {
         Some(())
     }
 
-    fn replay_tombstone(&mut self, about: About) {
+    fn replay_tombstone(&mut self, record: RecordKey) {
         let empty = StreamsGroup::default();
-        match about {
-            About::Group => *self = empty,
-            About::TargetEpoch => (self.target, self.made) = (empty.target, None),
-            About::Topology => (self.topology, self.plan) = (None, None),
+        match record {
+            RecordKey::Group => *self = empty,
+            RecordKey::TargetEpoch => (self.target, self.made) = (empty.target, None),
+            RecordKey::Topology => (self.topology, self.plan) = (None, None),
             // The last one of three, but compaction may have taken it.
-            About::Profile(id) | About::Target(id) | About::Current(id) => {
+            RecordKey::Member(id) | RecordKey::Target(id) | RecordKey::Current(id) => {
                 self.members.remove(&id);
             }
         }
     }
 
     /// The group was just loaded. Its members have one session to show that they are still there.
-    pub(in crate::groups) fn expect_members(&mut self, around: &Around<'_>) {
-        self.members.expect(around.now.steady_ms, around.rules.session_timeout_ms);
+    pub(in crate::groups) fn expect_members(&mut self, context: &GroupContext<'_>) {
+        self.members.expect(context.now.steady_ms, context.rules.session_timeout_ms);
     }
 
     /// Tombstones for all of it.
     pub(in crate::groups) fn tombstones(&self) -> Changes {
         let ids = || self.members.keys().cloned();
-        let abouts = ids().map(About::Current).chain(ids().map(About::Target));
-        let abouts = abouts.chain([About::TargetEpoch]).chain(ids().map(About::Profile));
-        abouts.chain([About::Group, About::Topology]).map(|about| (about, None)).collect()
+        let keys = ids().map(RecordKey::Current).chain(ids().map(RecordKey::Target));
+        let keys = keys.chain([RecordKey::TargetEpoch]).chain(ids().map(RecordKey::Member));
+        keys.chain([RecordKey::Group, RecordKey::Topology]).map(|record| (record, None)).collect()
     }
 }
 
 impl Recorded for StreamsGroup {
-    type About = About;
+    type RecordKey = RecordKey;
 
     fn all(&self) -> Changes {
         let mut all = vec![
-            (About::Group, Some(write(&self.value))),
-            (About::TargetEpoch, Some(write(&self.target))),
+            (RecordKey::Group, Some(write(&self.value))),
+            (RecordKey::TargetEpoch, Some(write(&self.target))),
         ];
-        all.extend(self.topology.iter().map(|topology| (About::Topology, Some(write(topology)))));
+        all.extend(
+            self.topology.iter().map(|topology| (RecordKey::Topology, Some(write(topology)))),
+        );
         all.extend(self.members.records());
         all
     }
 
-    fn go_on_from(&mut self, before: StreamsGroup) {
-        self.members.go_on_from(&before.members);
+    fn keep_transient_state(&mut self, before: StreamsGroup) {
+        self.members.keep_transient_state(&before.members);
         // Without its plan the group must not share out tasks when the delay is over.
         if self.topology == before.topology {
             (self.plan, self.delay_due_ms) = (before.plan, before.delay_due_ms);
         }
-        self.stopped_by = before.stopped_by.filter(|_| !self.is_empty());
+        self.shutdown_by = before.shutdown_by.filter(|_| !self.is_empty());
         self.endpoints_epoch = before.endpoints_epoch;
     }
 }

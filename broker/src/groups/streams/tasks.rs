@@ -12,8 +12,8 @@ pub(super) type Task = (StrBytes, i32);
 /// A role and a subtopology. Its partitions are tasks.
 pub(in crate::groups) type Key = (Role, StrBytes);
 /// Tasks in their roles. No key is without partitions.
-pub(super) type Wanted = modern::Parts<Key>;
-pub(super) type Current = modern::Current<Key>;
+pub(super) type Tasks = modern::Assignment<Key>;
+pub(super) type CurrentAssignment = modern::CurrentAssignment<Key>;
 /// A thread of an application.
 pub(super) type Member = modern::Member<StreamsGroupMemberMetadataValue>;
 
@@ -59,7 +59,7 @@ pub(super) fn from_lists<T, I: IntoIterator, P: Default + Extend<I::Item>>(
 }
 
 /// The tasks in one role.
-pub(super) fn tasks_in(tasks: &Wanted, role: Role) -> impl Iterator<Item = Task> {
+pub(super) fn tasks_in(tasks: &Tasks, role: Role) -> impl Iterator<Item = Task> {
     modern::pairs(tasks)
         .filter(move |(key, _)| key.0 == role)
         .map(|(key, partition)| (key.1.clone(), partition))
@@ -74,7 +74,7 @@ pub(super) fn conflicts(
     partition: i32,
 ) -> bool {
     let owns = |role| other.current.since(&(role, subtopology.clone()), partition).is_some();
-    match other.profile.process_id == member.profile.process_id {
+    match other.metadata.process_id == member.metadata.process_id {
         true => ROLES.into_iter().any(owns),
         false => *role == Role::Active && owns(Role::Active),
     }

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::super::recorded::Recorded;
-use super::heartbeat::{Beat, Beaten};
+use super::heartbeat::{Heartbeat, HeartbeatResult};
 use super::tasks::Task;
 use super::*;
 use bytes::Bytes;
@@ -11,13 +11,13 @@ use loglane_protocol::messages::StreamsGroupHeartbeatRequest;
 use loglane_protocol::messages::streams_group_heartbeat_request::{
     CopartitionGroup, Endpoint, Subtopology, TaskIds, TopicInfo, Topology,
 };
-use loglane_protocol::messages::streams_group_heartbeat_response::Status as SaidStatus;
+use loglane_protocol::messages::streams_group_heartbeat_response::Status as WireStatus;
 use std::collections::BTreeSet;
 
 /// A group with its log, its topics and its clients, all of which do as they are told.
 struct World {
     group: StreamsGroup,
-    log: BTreeMap<About, Bytes>,
+    log: BTreeMap<RecordKey, Bytes>,
     topics: BTreeMap<String, (Uuid, i32)>,
     version: u64,
     now_ms: i64,
@@ -89,37 +89,37 @@ impl World {
         self.version += 1;
     }
 
-    fn run<T>(&mut self, task: impl FnOnce(&mut StreamsGroup, &Around<'_>) -> T) -> T {
-        let around = Around {
+    fn run<T>(&mut self, task: impl FnOnce(&mut StreamsGroup, &GroupContext<'_>) -> T) -> T {
+        let context = GroupContext {
             now: Now { steady_ms: self.now_ms, date_ms: 1_767_225_600_000 + self.now_ms },
             rules: self.rules,
             topics_version: self.version,
             topic: &|name| self.topics.get(name).copied(),
         };
-        task(&mut self.group, &around)
+        task(&mut self.group, &context)
     }
 
     /// What is in the log is the group.
     fn write(&mut self, changes: Changes) {
-        for (about, value) in changes {
+        for (record, value) in changes {
             match value {
-                Some(value) => drop(self.log.insert(about, value)),
-                None => drop(self.log.remove(&about)),
+                Some(value) => drop(self.log.insert(record, value)),
+                None => drop(self.log.remove(&record)),
             }
         }
         let mut loaded = StreamsGroup::default();
-        for (about, value) in &self.log {
-            loaded.replay(about.clone(), Some(value)).unwrap();
+        for (record, value) in &self.log {
+            loaded.replay(record.clone(), Some(value)).unwrap();
         }
         assert_eq!(loaded.all(), self.group.all());
     }
 
     /// Sends a heartbeat, and makes the topics that are missing.
     fn ask(&mut self, request: &StreamsGroupHeartbeatRequest) -> Result<Client, Code> {
-        let beat = Beat { request, client_id: text("c"), client_host: text("/h") };
+        let heartbeat = Heartbeat { request, client_id: text("c"), client_host: text("/h") };
         let before = (self.group.all(), self.log.len());
-        let beaten = self.run(|group, around| group.heartbeat(&beat, around));
-        let Beaten { response, changes, missing } = beaten.map_err(|refusal| {
+        let result = self.run(|group, context| group.heartbeat(&heartbeat, context));
+        let HeartbeatResult { response, changes, missing } = result.map_err(|refusal| {
             assert_eq!(
                 (self.group.all(), self.log.len()),
                 before,
@@ -129,12 +129,15 @@ impl World {
         })?;
         self.write(changes);
         missing.iter().for_each(|topic| self.topic(&topic.name, topic.num_partitions));
-        let tasks = |parts: Option<
+        let tasks = |subtopologies: Option<
             Vec<loglane_protocol::messages::streams_group_heartbeat_response::TaskIds>,
         >| {
-            let parts = parts?;
-            let tasks = parts.iter().flat_map(|part| {
-                part.partitions.iter().map(|partition| (part.subtopology_id.clone(), *partition))
+            let subtopologies = subtopologies?;
+            let tasks = subtopologies.iter().flat_map(|subtopology| {
+                subtopology
+                    .partitions
+                    .iter()
+                    .map(|partition| (subtopology.subtopology_id.clone(), *partition))
             });
             Some(tasks.collect())
         };
@@ -147,7 +150,7 @@ impl World {
                 standby: tasks(response.standby_tasks).unwrap_or(before.tasks.standby),
                 warmup: tasks(response.warmup_tasks).unwrap_or(before.tasks.warmup),
             },
-            status: status.iter().map(|status: &SaidStatus| status.status_code).collect(),
+            status: status.iter().map(|status: &WireStatus| status.status_code).collect(),
         })
     }
 
@@ -179,13 +182,13 @@ impl World {
     }
 
     /// The client says what it has, as it does after each change.
-    fn beat(&mut self, id: &'static str) -> Result<i32, Code> {
+    fn heartbeat(&mut self, id: &'static str) -> Result<i32, Code> {
         let Client { epoch, tasks, .. } = &self.clients[id];
         let [active, standby, warmup] =
             [&tasks.active, &tasks.standby, &tasks.warmup].map(|tasks| {
-                let list = tasks.iter().map(|(part, partition)| {
+                let list = tasks.iter().map(|(subtopology, partition)| {
                     TaskIds::default()
-                        .with_subtopology_id(part.clone())
+                        .with_subtopology_id(subtopology.clone())
                         .with_partitions(vec![*partition])
                 });
                 Some(list.collect())
@@ -216,7 +219,7 @@ impl World {
     fn settle(&mut self) -> Vec<(usize, usize)> {
         for _ in 0..8 {
             let ids: Vec<_> = self.clients.keys().copied().collect();
-            ids.into_iter().for_each(|id| assert!(self.beat(id).is_ok()));
+            ids.into_iter().for_each(|id| assert!(self.heartbeat(id).is_ok()));
         }
         let clients = self.clients.values();
         clients.map(|client| (client.tasks.active.len(), client.tasks.standby.len())).collect()
@@ -254,7 +257,7 @@ fn tasks_are_given_back_before_another_member_gets_them() {
     assert!(world.clients["b"].tasks.active.is_empty());
     assert_eq!(world.group.state(), "Reconciling");
     // It is told to give back, and stays in its epoch until it has.
-    assert_eq!(world.beat("a"), Ok(epoch - 1));
+    assert_eq!(world.heartbeat("a"), Ok(epoch - 1));
     assert_eq!(world.settle(), [(4, 0), (4, 0)]);
     world.rules.standbys = 1;
     assert_eq!(world.settle(), [(4, 2), (4, 2)], "a setting changes the assignment");
@@ -276,10 +279,10 @@ fn who_is_silent_or_keeps_what_it_should_give_back_is_out() {
     world.settle();
     world.now_ms = 10_000;
     world.join("b").unwrap();
-    world.beat("a").unwrap();
+    world.heartbeat("a").unwrap();
     assert_eq!(world.group.next_due_ms(), Some(30_000));
     world.tick(30_000);
-    assert_eq!(world.beat("a"), Err(Code::UnknownMemberId));
+    assert_eq!(world.heartbeat("a"), Err(Code::UnknownMemberId));
     world.clients.remove("a");
     assert_eq!(world.settle(), [(8, 0)]);
     world.tick(75_000);
@@ -295,11 +298,11 @@ fn an_answer_that_was_lost_costs_nothing_and_another_epoch_everything() {
     // Nothing is taken away from it.
     world.topic("lines", 2);
     world.rules.standbys = 1;
-    assert_eq!(world.beat("a"), Ok(before + 1));
+    assert_eq!(world.heartbeat("a"), Ok(before + 1));
     world.clients.insert("a", Client { epoch: before, tasks, status: Vec::new() });
-    assert_eq!(world.beat("a"), Ok(before + 1));
+    assert_eq!(world.heartbeat("a"), Ok(before + 1));
     world.clients.get_mut("a").unwrap().epoch = 77;
-    assert_eq!(world.beat("a"), Err(Code::FencedMemberEpoch));
+    assert_eq!(world.heartbeat("a"), Err(Code::FencedMemberEpoch));
     assert_eq!(world.join("a"), Ok(before + 1));
     assert_eq!(world.settle(), [(4, 0)]);
     let check = |world: &World, epoch| world.group.members.check_fetch(&text("a"), epoch);
@@ -310,7 +313,7 @@ fn an_answer_that_was_lost_costs_nothing_and_another_epoch_everything() {
     // There is no such task.
     let tasks = &mut world.clients.get_mut("a").unwrap().tasks.active;
     tasks.insert((text("0"), 9));
-    assert_eq!(world.beat("a"), Err(Code::InvalidRequest));
+    assert_eq!(world.heartbeat("a"), Err(Code::InvalidRequest));
 }
 
 #[test]
@@ -380,9 +383,9 @@ fn members_learn_where_state_can_be_asked_for_and_that_all_have_to_stop() {
     world.settle();
     let endpoint = Endpoint::default().with_host(text("e")).with_port(9);
     let request = world.joins("a").with_user_endpoint(Some(endpoint));
-    let beat = Beat { request: &request, client_id: text("c"), client_host: text("/h") };
-    let Beaten { response, changes, .. } =
-        world.run(|group, around| group.heartbeat(&beat, around)).unwrap();
+    let heartbeat = Heartbeat { request: &request, client_id: text("c"), client_host: text("/h") };
+    let HeartbeatResult { response, changes, .. } =
+        world.run(|group, context| group.heartbeat(&heartbeat, context)).unwrap();
     world.write(changes);
     assert_eq!(response.endpoint_information_epoch, 1);
     let known = &response.partitions_by_user_endpoint.unwrap()[0];
@@ -393,7 +396,7 @@ fn members_learn_where_state_can_be_asked_for_and_that_all_have_to_stop() {
 
     let stops = world.joins("b").with_shutdown_application(true);
     assert_eq!(world.ask(&stops).unwrap().status, [4]);
-    world.beat("a").unwrap();
+    world.heartbeat("a").unwrap();
     assert_eq!(world.clients["a"].status, [4]);
 }
 
@@ -401,12 +404,12 @@ fn members_learn_where_state_can_be_asked_for_and_that_all_have_to_stop() {
 fn a_member_that_has_missed_its_tasks_is_told_of_them_again() {
     let mut world = World::new(word_count(), &[("lines", 2)]);
     let previous = world.join("a").unwrap();
-    let epoch = world.beat("a").unwrap();
+    let epoch = world.heartbeat("a").unwrap();
     let tasks = world.clients["a"].tasks.clone();
     assert_eq!(tasks.active.len(), 4);
     for epoch in [previous, epoch] {
         world.clients.insert("a", Client { epoch, ..Client::default() });
-        world.beat("a").unwrap();
+        world.heartbeat("a").unwrap();
         assert_eq!(world.clients["a"].tasks, tasks);
     }
 }
@@ -414,17 +417,18 @@ fn a_member_that_has_missed_its_tasks_is_told_of_them_again() {
 #[test]
 fn a_topology_with_too_many_partitions_is_refused_before_it_has_tasks() {
     let reads = |id: i32, times| {
-        let part = Subtopology::default().with_subtopology_id(text(&id.to_string()));
-        part.with_source_topics(vec![text("in").into(); times])
+        let subtopology = Subtopology::default().with_subtopology_id(text(&id.to_string()));
+        subtopology.with_source_topics(vec![text("in").into(); times])
     };
-    let changelogs = (0..100).map(|number| topic(&format!("state-{number}"), 0));
-    for parts in [
+    let changelogs = (0..100).map(|partition| topic(&format!("state-{partition}"), 0));
+    for subtopologies in [
         (0..101).map(|id| reads(id, 1)).collect(),
         vec![reads(0, 101)],
         vec![reads(0, 1).with_state_changelog_topics(changelogs.collect())],
         vec![reads(0, 1).with_repartition_source_topics(vec![topic("own", i32::MAX)])],
     ] {
-        let mut world = World::new(Topology::default().with_subtopologies(parts), &[("in", 1_000)]);
+        let mut world =
+            World::new(Topology::default().with_subtopologies(subtopologies), &[("in", 1_000)]);
         assert_eq!(world.join("a"), Err(Code::StreamsInvalidTopology));
     }
 }

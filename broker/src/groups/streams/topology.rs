@@ -30,7 +30,7 @@ pub(super) enum Status {
 
 /// A part of a topology that runs by itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Part {
+pub(super) struct ConfiguredSubtopology {
     pub(super) tasks: i32,
     pub(super) is_stateful: bool,
 }
@@ -41,21 +41,21 @@ pub(super) struct Plan {
     /// Differs if one of the topics was made, grown or deleted. Kafka has another hash: when it takes a group over, it starts an epoch
     /// in which everybody keeps what it has.
     pub(super) hash: i64,
-    pub(super) parts: BTreeMap<StrBytes, Part>,
+    pub(super) subtopologies: BTreeMap<StrBytes, ConfiguredSubtopology>,
     /// Partitions of topics that are the application's own.
     pub(super) counts: BTreeMap<StrBytes, i32>,
     /// Topics that the broker has to make.
     pub(super) missing: Vec<CreatableTopic>,
     /// Why there are no tasks yet.
-    pub(super) trouble: Option<(Status, String)>,
+    pub(super) not_ready: Option<(Status, String)>,
 }
 
-type Trouble = (Status, String);
+type NotReady = (Status, String);
 
 /// A topology that can have no tasks, whatever the topics, or one that has none now.
 enum Fault {
     Invalid(String),
-    Trouble(Trouble),
+    NotReady(NotReady),
 }
 
 impl Plan {
@@ -74,8 +74,8 @@ impl Plan {
         let mut planning = Planning { topology, topic, counts: BTreeMap::new() };
         match planning.plan() {
             Ok(plan) => Ok(Plan { hash, ..plan }),
-            Err(Fault::Trouble(trouble)) => {
-                Ok(Plan { hash, trouble: Some(trouble), ..Plan::default() })
+            Err(Fault::NotReady(not_ready)) => {
+                Ok(Plan { hash, not_ready: Some(not_ready), ..Plan::default() })
             }
             Err(Fault::Invalid(message)) => {
                 Err(Refusal { code: Code::StreamsInvalidTopology, message })
@@ -86,24 +86,32 @@ impl Plan {
 
 /// The part that reads a topic.
 pub(super) fn reader_of<'a>(topology: &'a Topology, topic: &str) -> Option<&'a Subtopology> {
-    topology.subtopologies.iter().find(|part| sources(part).any(|source| source.as_str() == topic))
+    topology
+        .subtopologies
+        .iter()
+        .find(|subtopology| sources(subtopology).any(|source| source.as_str() == topic))
 }
 
 /// All topics that a part reads.
-pub(super) fn sources(part: &Subtopology) -> impl Iterator<Item = &StrBytes> {
-    part.source_topics.iter().chain(part.repartition_source_topics.iter().map(|topic| &topic.name))
+pub(super) fn sources(subtopology: &Subtopology) -> impl Iterator<Item = &StrBytes> {
+    subtopology
+        .source_topics
+        .iter()
+        .chain(subtopology.repartition_source_topics.iter().map(|topic| &topic.name))
 }
 
 /// Topics of a part that the broker makes.
-fn made(part: &Subtopology) -> impl Iterator<Item = &TopicInfo> {
-    part.repartition_source_topics.iter().chain(&part.state_changelog_topics)
+fn made(subtopology: &Subtopology) -> impl Iterator<Item = &TopicInfo> {
+    subtopology.repartition_source_topics.iter().chain(&subtopology.state_changelog_topics)
 }
 
 /// All topics that have to be there.
 fn needed(topology: &Topology) -> BTreeSet<&StrBytes> {
-    let parts = topology.subtopologies.iter();
-    parts
-        .flat_map(|part| part.source_topics.iter().chain(made(part).map(|topic| &topic.name)))
+    let subtopologies = topology.subtopologies.iter();
+    subtopologies
+        .flat_map(|subtopology| {
+            subtopology.source_topics.iter().chain(made(subtopology).map(|topic| &topic.name))
+        })
         .collect()
 }
 
@@ -116,25 +124,26 @@ struct Planning<'a> {
 
 impl<'a> Planning<'a> {
     fn plan(&mut self) -> Result<Plan, Fault> {
-        let parts = &self.topology.subtopologies;
-        let ids: BTreeSet<_> = parts.iter().map(|part| &part.subtopology_id).collect();
-        if ids.len() < parts.len() {
+        let subtopologies = &self.topology.subtopologies;
+        let ids: BTreeSet<_> =
+            subtopologies.iter().map(|subtopology| &subtopology.subtopology_id).collect();
+        if ids.len() < subtopologies.len() {
             return Err(Fault::Invalid("two parts of the topology have the same id".to_owned()));
         }
-        let sources = parts.iter().flat_map(|part| &part.source_topics);
+        let sources = subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
         let missing: BTreeSet<&str> =
             sources.filter(|name| (self.topic)(name).is_none()).map(|name| name.as_str()).collect();
         if !missing.is_empty() {
             let message = format!("source topics are missing: {}", some_of(missing));
-            return Err(Fault::Trouble((Status::MissingSourceTopics, message)));
+            return Err(Fault::NotReady((Status::MissingSourceTopics, message)));
         }
         self.count_repartition_topics()?;
-        for part in parts {
-            for group in &part.copartition_groups {
+        for subtopology in subtopologies {
+            for group in &subtopology.copartition_groups {
                 let sources =
-                    names(group.source_topics.iter(), |number| part.source_topics.get(number));
-                let own = names(group.repartition_source_topics.iter(), |number| {
-                    part.repartition_source_topics.get(number).map(|topic| &topic.name)
+                    names(group.source_topics.iter(), |index| subtopology.source_topics.get(index));
+                let own = names(group.repartition_source_topics.iter(), |index| {
+                    subtopology.repartition_source_topics.get(index).map(|topic| &topic.name)
                 });
                 match (sources, own) {
                     (Some(sources), Some(own)) => self.align(&sources, &own)?,
@@ -147,15 +156,15 @@ impl<'a> Planning<'a> {
             }
         }
         let (mut plan, mut partitions) = (Plan::default(), 0_usize);
-        for part in parts {
-            let counts = self::sources(part).filter_map(|name| self.count(name));
+        for subtopology in subtopologies {
+            let counts = self::sources(subtopology).filter_map(|name| self.count(name));
             let Some(tasks) = counts.max() else {
                 let message =
-                    format!("part {} of the topology reads no topic", part.subtopology_id);
+                    format!("part {} of the topology reads no topic", subtopology.subtopology_id);
                 return Err(Fault::Invalid(message));
             };
-            let changelogs = part.state_changelog_topics.iter();
-            let read = self::sources(part).filter_map(|name| self.count(name));
+            let changelogs = subtopology.state_changelog_topics.iter();
+            let read = self::sources(subtopology).filter_map(|name| self.count(name));
             let written = changelogs.clone().map(|topic| topic.partitions.max(tasks));
             let counts = read.chain(written).map(|count| usize::try_from(count).unwrap_or(0));
             partitions = counts.fold(partitions, usize::saturating_add);
@@ -165,8 +174,11 @@ impl<'a> Planning<'a> {
                 )));
             }
             self.counts.extend(changelogs.map(|topic| (&topic.name, tasks)));
-            let is_stateful = !part.state_changelog_topics.is_empty();
-            plan.parts.insert(part.subtopology_id.clone(), Part { tasks, is_stateful });
+            let is_stateful = !subtopology.state_changelog_topics.is_empty();
+            plan.subtopologies.insert(
+                subtopology.subtopology_id.clone(),
+                ConfiguredSubtopology { tasks, is_stateful },
+            );
         }
         self.find_missing(&mut plan)?;
         plan.counts = self.counts.iter().map(|(name, count)| ((*name).clone(), *count)).collect();
@@ -182,20 +194,21 @@ impl<'a> Planning<'a> {
     /// A topic between two parts gets as many partitions as the widest topic that the part before it reads, unless the application has
     /// said how many.
     fn count_repartition_topics(&mut self) -> Result<(), Fault> {
-        let parts = &self.topology.subtopologies;
-        let own = parts.iter().flat_map(|part| &part.repartition_source_topics);
+        let subtopologies = &self.topology.subtopologies;
+        let own =
+            subtopologies.iter().flat_map(|subtopology| &subtopology.repartition_source_topics);
         let fixed = own.clone().filter(|topic| topic.partitions != 0);
         self.counts = fixed.map(|topic| (&topic.name, topic.partitions)).collect();
         loop {
             let (mut has_all, mut has_more) = (true, false);
-            for part in parts {
-                let own = part
+            for subtopology in subtopologies {
+                let own = subtopology
                     .repartition_source_topics
                     .iter()
                     .filter_map(|topic| self.counts.get(&topic.name));
-                let others = part.source_topics.iter().filter_map(|name| self.count(name));
+                let others = subtopology.source_topics.iter().filter_map(|name| self.count(name));
                 let widest = own.copied().chain(others).max();
-                for sink in &part.repartition_sink_topics {
+                for sink in &subtopology.repartition_sink_topics {
                     if self.counts.contains_key(sink) {
                         continue;
                     }
@@ -225,8 +238,8 @@ impl<'a> Planning<'a> {
 
     /// Gives topics that are joined the same number of partitions. Those that the broker does not make have to have it.
     fn align(&mut self, sources: &[&'a StrBytes], own: &[&'a StrBytes]) -> Result<(), Fault> {
-        let parts = self.topology.subtopologies.iter();
-        let known = parts.flat_map(|part| &part.repartition_source_topics);
+        let subtopologies = self.topology.subtopologies.iter();
+        let known = subtopologies.flat_map(|subtopology| &subtopology.repartition_source_topics);
         let fixed: BTreeSet<_> =
             known.filter(|topic| topic.partitions != 0).map(|topic| &topic.name).collect();
         let counts = |names: &[&'a StrBytes]| -> BTreeMap<&'a str, i32> {
@@ -246,7 +259,7 @@ impl<'a> Planning<'a> {
             let all = all.collect::<Vec<_>>().join(", ");
             let message =
                 format!("topics that are joined need the same number of partitions: {all}");
-            return Err(Fault::Trouble((Status::WronglyPartitioned, message)));
+            return Err(Fault::NotReady((Status::WronglyPartitioned, message)));
         }
         self.counts.extend(own.iter().map(|name| (*name, count)));
         Ok(())
@@ -262,7 +275,7 @@ impl<'a> Planning<'a> {
                 Some((_, found)) if found != count => {
                     let message =
                         format!("topic {} has {found} partitions, and needs {count}", topic.name);
-                    return Err(Fault::Trouble((Status::WronglyPartitioned, message)));
+                    return Err(Fault::NotReady((Status::WronglyPartitioned, message)));
                 }
                 None if seen.insert(&topic.name) => plan.missing.push(to_make(topic, count)),
                 _ => {}
@@ -271,17 +284,17 @@ impl<'a> Planning<'a> {
         if !plan.missing.is_empty() {
             let names = plan.missing.iter().map(|topic| topic.name.as_str());
             let message = format!("topics of the application are missing: {}", some_of(names));
-            plan.trouble = Some((Status::MissingInternalTopics, message));
+            plan.not_ready = Some((Status::MissingInternalTopics, message));
         }
         Ok(())
     }
 }
 
 fn names<'a>(
-    numbers: impl Iterator<Item = &'a i16>,
+    indexes: impl Iterator<Item = &'a i16>,
     find: impl Fn(usize) -> Option<&'a StrBytes>,
 ) -> Option<Vec<&'a StrBytes>> {
-    numbers.map(|number| find(usize::try_from(*number).ok()?)).collect()
+    indexes.map(|index| find(usize::try_from(*index).ok()?)).collect()
 }
 
 fn to_make(topic: &TopicInfo, count: i32) -> CreatableTopic {

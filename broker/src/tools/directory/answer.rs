@@ -5,7 +5,7 @@
 use super::Place;
 use super::ask::{self, Refusal, Request, Response};
 use crate::context::Context;
-use crate::groups::{Committer, Found, Groups, Turn};
+use crate::groups::{Committer, Groups, OffsetLookup, ShardContext};
 use crate::shares::Shares;
 use crate::topics::Topic;
 use loglane::Offset;
@@ -168,10 +168,10 @@ fn change(groups: &Arc<Groups>, shares: Arc<Shares>, request: Request) -> Result
         }
         _ => Vec::new(),
     };
-    groups.run(&group.clone(), move |turn| {
-        let changed = turn.and_then(|turn| match turn.is_share_group(&group) {
-            true => begin_share(turn, shares, &group, request, &offsets, &sender),
-            false => begin(turn, &group, request, &offsets, &sender),
+    groups.run(&group.clone(), move |shard| {
+        let changed = shard.and_then(|shard| match shard.is_share_group(&group) {
+            true => begin_share(shard, shares, &group, request, &offsets, &sender),
+            false => begin(shard, &group, request, &offsets, &sender),
         });
         if let Err(code) = changed {
             // Nobody waits any more if the broker took too long.
@@ -193,17 +193,17 @@ fn change(groups: &Arc<Groups>, shares: Arc<Shares>, request: Request) -> Result
 type Start = (Arc<Topic>, i32, i64);
 
 fn found(context: &Context, offsets: &[(String, u32, i64)]) -> Result<Vec<Start>, Refusal> {
-    let offsets = offsets.iter().map(|(name, number, offset)| {
-        let number = i32::try_from(*number).unwrap_or(i32::MAX);
-        let topic = context.topics.by_name(name).filter(|topic| topic.has(number));
-        let missing = || Refusal::Other(format!("there is no partition {name}-{number}"));
-        Ok((topic.ok_or_else(missing)?, number, *offset))
+    let offsets = offsets.iter().map(|(name, partition, offset)| {
+        let partition = i32::try_from(*partition).unwrap_or(i32::MAX);
+        let topic = context.topics.by_name(name).filter(|topic| topic.has(partition));
+        let missing = || Refusal::Other(format!("there is no partition {name}-{partition}"));
+        Ok((topic.ok_or_else(missing)?, partition, *offset))
     });
     offsets.collect()
 }
 
 fn begin(
-    turn: &mut Turn<'_>,
+    shard: &mut ShardContext<'_>,
     group: &StrBytes,
     request: Request,
     offsets: &[Start],
@@ -219,16 +219,16 @@ fn begin(
     }
     if let Request::Delete { topic, .. } = request {
         let Some(topic) = topic else {
-            turn.delete(group, done);
+            shard.delete(group, done);
             return Ok(());
         };
         let mut offsets = Vec::new();
-        for (name, found) in turn.all_offsets(group, false) {
-            let found = found.iter().filter(|(_, found)| *found != Found::Nothing);
+        for (name, found) in shard.all_offsets(group, false) {
+            let found = found.iter().filter(|(_, found)| *found != OffsetLookup::Nothing);
             let found = found.filter(|_| name.as_str() == topic);
-            offsets.extend(found.map(|(number, _)| (name.clone(), *number)));
+            offsets.extend(found.map(|(partition, _)| (name.clone(), *partition)));
         }
-        turn.delete_offsets(group, offsets, move |needed| {
+        shard.delete_offsets(group, offsets, move |needed| {
             let is_needed = |needed: Vec<StrBytes>| match needed.is_empty() {
                 true => Ok(()),
                 false => Err(Code::GroupSubscribedToTopic),
@@ -244,36 +244,40 @@ fn begin(
         is_transactional: false,
         knows_epochs: true,
     };
-    turn.check_commit(group, &by)?;
-    let now_ms = turn.context.now_ms();
-    let offsets = offsets.iter().map(|(topic, number, offset)| {
-        (topic.name.0.clone(), *number, Place::new(Offset(*offset), topic.id, now_ms).to_record())
+    shard.check_commit(group, &by)?;
+    let now_ms = shard.context.now_ms();
+    let offsets = offsets.iter().map(|(topic, partition, offset)| {
+        (
+            topic.name.0.clone(),
+            *partition,
+            Place::new(Offset(*offset), topic.id, now_ms).to_record(),
+        )
     });
-    turn.commit(group, offsets.collect(), done);
+    shard.commit(group, offsets.collect(), done);
     Ok(())
 }
 
 fn begin_share(
-    turn: &mut Turn<'_>,
+    shard: &mut ShardContext<'_>,
     shares: Arc<Shares>,
     group: &StrBytes,
     request: Request,
     offsets: &[Start],
     sender: &Sender<Result<(), Code>>,
 ) -> Result<(), Code> {
-    let (sender, states, id) = (sender.clone(), Arc::clone(&shares.states), group.clone());
+    let (sender, states, id) = (sender.clone(), Arc::clone(&shares.persister), group.clone());
     let done = move |result: Result<(), Code>| {
         // Nobody waits any more if it took too long.
         let _ = sender.send(result);
     };
     match request {
         Request::Look { .. } | Request::Commit { .. } => return Err(Code::GroupIdNotFound),
-        Request::ResetShare { .. } => turn.reset_share(&states, group, offsets, move |reset| {
+        Request::ResetShare { .. } => shard.reset_share(&states, group, offsets, move |reset| {
             let reset = reset.map_err(|refusal| refusal.code);
             done(reset.and_then(|all| all.into_iter().try_for_each(|(_, told)| told.map(drop))));
         }),
         Request::Delete { topic: Some(topic), .. } => {
-            turn.delete_share_offsets(
+            shard.delete_share_offsets(
                 &states,
                 group,
                 |_, name| name == topic,
@@ -283,7 +287,7 @@ fn begin_share(
                 },
             );
         }
-        Request::Delete { topic: None, .. } => turn.delete_share(&states, group, move |deleted| {
+        Request::Delete { topic: None, .. } => shard.delete_share(&states, group, move |deleted| {
             shares.forget(|group, _| deleted.is_ok() && *group == id);
             done(deleted);
         }),

@@ -21,7 +21,7 @@ const SOCKET: &str = "loglane-broker";
 /// The longest path that every system takes for a socket.
 const PATH_MAX: usize = 100;
 /// How long the program waits for an answer. A commit waits for the disk, and for the groups to be loaded.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the program asks for.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -123,8 +123,8 @@ fn listed(offsets: impl IntoIterator<Item = (TopicPartition, i64)>) -> Vec<(Stri
 
 fn ask(dir: &Path, request: &Request) -> io::Result<Response> {
     let mut broker = at_socket(dir, |path| UnixStream::connect(path))?;
-    broker.set_read_timeout(Some(PATIENCE))?;
-    broker.set_write_timeout(Some(PATIENCE))?;
+    broker.set_read_timeout(Some(REQUEST_TIMEOUT))?;
+    broker.set_write_timeout(Some(REQUEST_TIMEOUT))?;
     broker.write_all(&serde_json::to_vec(request)?)?;
     broker.shutdown(Shutdown::Write)?;
     let mut response = Vec::new();

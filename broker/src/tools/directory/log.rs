@@ -76,10 +76,12 @@ impl<'e> GroupLog<'e> {
             return Ok((log, Vec::new()));
         }
         let concerns_all = log.handover.cuts.values().any(|cut| !cut.is_handed_over);
-        let has_new =
-            |number: &u32| log.handover.cursors.keys().any(|group| log.number_of(group) == *number);
-        let numbers = (0..log.count_of(OFFSETS)).filter(|number| concerns_all || has_new(number));
-        let tables = numbers.map(|number| log.load(number));
+        let has_new = |partition: &u32| {
+            log.handover.cursors.keys().any(|group| log.index_of(group) == *partition)
+        };
+        let partitions =
+            (0..log.count_of(OFFSETS)).filter(|partition| concerns_all || has_new(partition));
+        let tables = partitions.map(|partition| log.load(partition));
         let tables: Vec<Table> = tables.collect::<Result<_>>()?;
         let before = groups(tables.iter());
         let mut after = before.clone();
@@ -150,8 +152,8 @@ impl<'e> GroupLog<'e> {
     /// # Errors
     /// What the engine met.
     pub fn hand_to_kafka(&self) -> Result<()> {
-        for number in 0..self.count_of(OFFSETS) {
-            for (group, places) in groups([&self.load(number)?].into_iter()) {
+        for partition in 0..self.count_of(OFFSETS) {
+            for (group, places) in groups([&self.load(partition)?].into_iter()) {
                 let stay = places.into_iter().filter(|(_, place)| place.expires_ms == Some(NEVER));
                 self.store(
                     &group,
@@ -183,8 +185,9 @@ impl<'e> GroupLog<'e> {
         let known = table.groups.get(&id);
         let offsets = known.map(|known| known.offsets.partitions()).unwrap_or_default();
         let offsets = offsets.into_iter().filter(|(topic, _)| goes(topic));
-        let mut changes: Vec<Change> =
-            offsets.map(|(topic, number)| (offset_key(id.clone(), topic, number), None)).collect();
+        let mut changes: Vec<Change> = offsets
+            .map(|(topic, partition)| (offset_key(id.clone(), topic, partition), None))
+            .collect();
         if what == Deletion::Group {
             changes.extend(known.into_iter().flat_map(|known| known.tombstones(&id)));
         }
@@ -201,12 +204,12 @@ impl<'e> GroupLog<'e> {
     /// What the engine met.
     pub fn forget_topic(engine: &'e Engine, topic: &str) -> Result<()> {
         let log = GroupLog::new(engine, &Options::new(""));
-        for number in 0..log.count_of(OFFSETS) {
-            for (id, known) in log.load(number)?.groups {
+        for partition in 0..log.count_of(OFFSETS) {
+            for (id, known) in log.load(partition)?.groups {
                 let offsets = known.offsets.partitions().into_iter();
                 let offsets = offsets.filter(|(name, _)| name.as_str() == topic);
-                let tombstones =
-                    offsets.map(|(name, number)| (offset_key(id.clone(), name, number), None));
+                let tombstones = offsets
+                    .map(|(name, partition)| (offset_key(id.clone(), name, partition), None));
                 log.append(&id, tombstones.collect())?;
             }
         }
@@ -219,8 +222,8 @@ impl<'e> GroupLog<'e> {
         places: impl Iterator<Item = (TopicPartition, Place)>,
     ) -> Result<()> {
         let changes = places.map(|(name, place)| {
-            let number = i32::try_from(name.partition()).unwrap_or(i32::MAX);
-            let key = offset_key(group.to_owned(), name.topic().to_owned(), number);
+            let partition = i32::try_from(name.partition()).unwrap_or(i32::MAX);
+            let key = offset_key(group.to_owned(), name.topic().to_owned(), partition);
             (key, Some(place.to_record().write()))
         });
         self.append(group, changes.collect())
@@ -232,7 +235,7 @@ impl<'e> GroupLog<'e> {
             return Ok(());
         }
         self.make_topic(OFFSETS)?;
-        let partition = self.partition(OFFSETS, self.number_of(group))?;
+        let partition = self.partition(OFFSETS, self.index_of(group))?;
         self.append_to(&partition, &changes)?;
         compact_if_grown(&partition);
         Ok(())
@@ -269,7 +272,7 @@ impl<'e> GroupLog<'e> {
     }
 
     /// The partition that has a group.
-    fn number_of(&self, group: &str) -> u32 {
+    fn index_of(&self, group: &str) -> u32 {
         partition_of(group, i32::try_from(self.count_of(OFFSETS)).unwrap_or(i32::MAX))
             .unsigned_abs()
     }
@@ -278,12 +281,12 @@ impl<'e> GroupLog<'e> {
     pub(super) fn table_of(&self, group: &str) -> Result<Table> {
         match self.count_of(OFFSETS) {
             0 => Ok(Table::default()),
-            _ => self.load(self.number_of(group)),
+            _ => self.load(self.index_of(group)),
         }
     }
 
-    pub(super) fn partition(&self, topic: &str, number: u32) -> Result<Partition> {
-        let partition = self.engine.partition(topic, number)?;
+    pub(super) fn partition(&self, topic: &str, index: u32) -> Result<Partition> {
+        let partition = self.engine.partition(topic, index)?;
         if partition.durable_offset() < partition.log_end_offset() {
             partition.flush()?;
         }
@@ -291,8 +294,8 @@ impl<'e> GroupLog<'e> {
         Ok(partition)
     }
 
-    fn load(&self, number: u32) -> Result<Table> {
-        let partition = self.partition(OFFSETS, number)?;
+    fn load(&self, index: u32) -> Result<Table> {
+        let partition = self.partition(OFFSETS, index)?;
         load(&partition, self.now).map_err(|code| Error::Format {
             path: self.engine.dir().join(partition.name().to_string()),
             reason: format!("its groups cannot be read: {code:?}"),

@@ -30,7 +30,7 @@ pub use share::{SharePlace, SharePlaces};
 pub use view::GroupsView;
 
 use crate::Options;
-use crate::groups::Found;
+use crate::groups::OffsetLookup;
 use crate::groups::records::{Committed, NEVER};
 use crate::groups::table::{Group, Table};
 use loglane::{Cursor, Engine, Handover, Offset, TopicPartition, Uuid};
@@ -146,9 +146,10 @@ pub(crate) fn bring_groups_in_line(engine: &Engine, options: &Options) {
 fn places(group: &Group) -> Places {
     let mut places = Places::new();
     for (topic, found) in group.offsets.all(false) {
-        for (number, found) in found {
-            let name = u32::try_from(number).ok().and_then(|n| TopicPartition::new(topic, n).ok());
-            if let (Some(name), Found::Offset(committed)) = (name, found) {
+        for (partition, found) in found {
+            let name =
+                u32::try_from(partition).ok().and_then(|n| TopicPartition::new(topic, n).ok());
+            if let (Some(name), OffsetLookup::Offset(committed)) = (name, found) {
                 places.insert(name, Place::of_record(committed));
             }
         }

@@ -11,7 +11,7 @@ use crate::groups::recorded::to_log;
 use crate::groups::share::ShareGroup;
 use crate::groups::table::{Group, Members};
 use crate::internal::SHARE_GROUPS;
-use crate::shares::{Key, Progress, StoredStates};
+use crate::shares::{SharePartitionKey, ShareState, StoredStates};
 use loglane::{Error, Offset, Result, TopicPartition, Uuid, View};
 use loglane_protocol::StrBytes;
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 pub struct SharePlace {
     /// The topic's id. A topic that was deleted and made again has another one.
     pub topic_id: Uuid,
-    progress: Progress,
+    state: ShareState,
 }
 
 /// The places of one share group.
@@ -31,20 +31,20 @@ impl SharePlace {
     /// All records below this offset are done. `None` if no worker has fetched from the partition yet.
     #[must_use]
     pub fn start(&self) -> Option<Offset> {
-        (self.progress.start >= 0).then_some(Offset(self.progress.start))
+        (self.state.start >= 0).then_some(Offset(self.state.start))
     }
 
     /// How many records of a log with these offsets are not done.
     #[must_use]
     pub fn lag(&self, log_start: Offset, log_end: Offset) -> Option<i64> {
         let offsets = self.start()?.max(log_start).0..log_end.0;
-        Some((offsets.end - offsets.start).max(0) - self.progress.done_among(&offsets))
+        Some((offsets.end - offsets.start).max(0) - self.state.done_among(&offsets))
     }
 
     /// How many records wait for their dead letters.
     #[must_use]
     pub fn waiting_letters(&self) -> i64 {
-        self.progress.archiving()
+        self.state.archiving()
     }
 }
 
@@ -80,12 +80,12 @@ impl GroupsView {
             }
         }
         let own = states.all().filter(|(key, _)| key.group.as_str() == group);
-        let own: BTreeMap<_, _> = own.map(|(key, it)| ((key.topic, key.number), it)).collect();
+        let own: BTreeMap<_, _> = own.map(|(key, it)| ((key.topic, key.partition), it)).collect();
         let places = partitions.into_iter().map(|(name, topic_id)| {
             let known = own.get(&(topic_id, name.partition().cast_signed()));
-            let progress = known.map(|known| Progress::clone(known)).unwrap_or_default();
-            let cut = self.new_end(&name).and_then(|end| progress.cut_at(end.0));
-            (name, SharePlace { topic_id, progress: cut.unwrap_or(progress) })
+            let state = known.map(|known| ShareState::clone(known)).unwrap_or_default();
+            let cut = self.new_end(&name).and_then(|end| state.cut_at(end.0));
+            (name, SharePlace { topic_id, state: cut.unwrap_or(state) })
         });
         Ok(Some(places.collect()))
     }
@@ -104,17 +104,21 @@ impl GroupLog<'_> {
         let mut starts = Vec::new();
         for (name, offset) in offsets {
             let topic = self.engine.topic_id(name.topic())?.unwrap_or_default();
-            let key = Key { group: id.clone(), topic, number: name.partition().cast_signed() };
-            known.begin(topic, &name.topic().to_owned().into(), key.number);
+            let key = SharePartitionKey {
+                group: id.clone(),
+                topic,
+                partition: name.partition().cast_signed(),
+            };
+            known.begin(topic, &name.topic().to_owned().into(), key.partition);
             starts.push((key, offset.0));
         }
         known.next_epoch();
         let mut states = self.states()?;
         self.store_share(&id, known)?;
         for (key, start) in starts {
-            let progress = Progress::at(start, known.epoch());
-            self.store_state(&key, states.replace(&key, progress, self.now.date_ms))?;
-            known.finish(&key.topic, key.number);
+            let state = ShareState::at(start, known.epoch());
+            self.store_state(&key, states.replace(&key, state, self.now.date_ms))?;
+            known.finish(&key.topic, key.partition);
         }
         self.store_share(&id, known)?;
         Ok(true)
@@ -151,11 +155,11 @@ impl GroupLog<'_> {
             return Ok(Vec::new());
         }
         let (mut states, mut lowered) = (self.states()?, Vec::new());
-        let cut = states.all().filter_map(|(key, progress)| {
-            let (name, end) = ends.get(&(key.topic, key.number))?;
-            let cut = progress.cut_at(end.0)?;
+        let cut = states.all().filter_map(|(key, state)| {
+            let (name, end) = ends.get(&(key.topic, key.partition))?;
+            let cut = state.cut_at(end.0)?;
             let (group, partition) = (key.group.to_string(), TopicPartition::clone(name));
-            lowered.push(Lowered { group, partition, from: Offset(progress.end()), to: *end });
+            lowered.push(Lowered { group, partition, from: Offset(state.end()), to: *end });
             Some((key.clone(), cut))
         });
         for (key, cut) in cut.collect::<Vec<_>>() {
@@ -170,16 +174,16 @@ impl GroupLog<'_> {
 
     fn states(&self) -> Result<StoredStates> {
         let mut states = StoredStates::default();
-        for number in 0..self.count_of(SHARE_GROUPS) {
-            let partition = self.partition(SHARE_GROUPS, number)?;
+        for index in 0..self.count_of(SHARE_GROUPS) {
+            let partition = self.partition(SHARE_GROUPS, index)?;
             let path = self.engine.dir().join(partition.name().to_string());
             states.read(&path, partition.records(partition.log_start_offset()))?;
         }
         Ok(states)
     }
 
-    fn store_state(&self, key: &Key, changes: Vec<Change>) -> Result<()> {
-        let number = StoredStates::number_of(key, self.make_topic(SHARE_GROUPS)?);
-        self.append_to(&self.partition(SHARE_GROUPS, number)?, &changes)
+    fn store_state(&self, key: &SharePartitionKey, changes: Vec<Change>) -> Result<()> {
+        let partition = StoredStates::index_of(key, self.make_topic(SHARE_GROUPS)?);
+        self.append_to(&self.partition(SHARE_GROUPS, partition)?, &changes)
     }
 }

@@ -143,8 +143,8 @@ fn a_view_finds_a_group_whose_topic_was_being_made() {
     engine.create_topic(OFFSETS, 3).unwrap();
     let mut view = GroupsView::open(dir.path(), Some("g")).unwrap();
     assert_ne!(partition_of("g", 3), partition_of("g", 50));
-    for number in 3..50 {
-        engine.create_partition_with(OFFSETS, number, &SettingsChange::new()).unwrap();
+    for partition in 3..50 {
+        engine.create_partition_with(OFFSETS, partition, &SettingsChange::new()).unwrap();
     }
     let (log, _) = GroupLog::open(&engine).unwrap();
     log.commit("g", &[(name.clone(), Offset(9))]).unwrap();
@@ -163,8 +163,8 @@ fn commits_without_end_do_not_fill_the_disk() {
         let all = names.iter().map(|partition| (partition.name().clone(), Offset(offset)));
         log.commit("g", &all.collect::<Vec<_>>()).unwrap();
     }
-    let number = partition_of("g", 50).unsigned_abs();
-    let bytes = engine.partition(OFFSETS, number).unwrap().stat().bytes;
+    let index = partition_of("g", 50).unsigned_abs();
+    let bytes = engine.partition(OFFSETS, index).unwrap().stat().bytes;
     assert!(bytes < 5 * GROWN_BYTES, "{bytes} bytes");
     assert!(log.places("g").unwrap().unwrap().values().all(|place| place.offset == Offset(29)));
 }
@@ -181,8 +181,8 @@ fn share_states_are_not_changed_after_a_record_that_cannot_be_read() {
     assert!(log.reset_share("g", &starts).unwrap());
 
     // The group's snapshot again, with a value of a version that does not exist.
-    let states =
-        (0..log.count_of(SHARE_GROUPS)).map(|number| log.partition(SHARE_GROUPS, number).unwrap());
+    let states = (0..log.count_of(SHARE_GROUPS))
+        .map(|partition| log.partition(SHARE_GROUPS, partition).unwrap());
     let states = states.max_by_key(Partition::log_end_offset).unwrap();
     let key = states.records(Offset(0)).next().unwrap().unwrap().key.unwrap();
     log.append_to(&states, &[(key.to_vec().into(), Some(vec![0, 99].into()))]).unwrap();

@@ -57,7 +57,7 @@ impl GroupsView {
     /// # Errors
     /// As [`View::open`].
     pub fn open(dir: &Path, group: Option<&str>) -> Result<GroupsView> {
-        let (view, there) = look(dir, group)?;
+        let (view, there) = open_view(dir, group)?;
         let (dir, group) = (dir.to_owned(), group.map(str::to_owned));
         let (read, handover) = (BTreeMap::new(), Handover::default());
         let mut view = GroupsView {
@@ -86,7 +86,7 @@ impl GroupsView {
         match refreshed {
             // The topic was not there or not complete, or is another one now.
             Err(Error::NotFound { .. }) => {
-                (self.view, self.there) = look(&self.dir, self.group.as_deref())?;
+                (self.view, self.there) = open_view(&self.dir, self.group.as_deref())?;
                 self.read.clear();
             }
             refreshed => refreshed?,
@@ -168,7 +168,7 @@ impl GroupsView {
 }
 
 /// Looks at the topic of offsets, or at the partition of it that has a group; and which partitions the directory has.
-fn look(dir: &Path, group: Option<&str>) -> Result<(View, BTreeSet<TopicPartition>)> {
+fn open_view(dir: &Path, group: Option<&str>) -> Result<(View, BTreeSet<TopicPartition>)> {
     let there = RefCell::new(BTreeSet::new());
     View::open_only(dir, |name| {
         there.borrow_mut().insert(name.clone());
@@ -176,9 +176,9 @@ fn look(dir: &Path, group: Option<&str>) -> Result<(View, BTreeSet<TopicPartitio
     })?;
     let there = there.into_inner();
     let count = i32::try_from(count(&there)).unwrap_or(i32::MAX);
-    let number = group.map(|group| partition_of(group, count).unsigned_abs());
+    let partition = group.map(|group| partition_of(group, count).unsigned_abs());
     let is_wanted = |name: &TopicPartition| {
-        name.topic() == OFFSETS && number.is_none_or(|number| number == name.partition())
+        name.topic() == OFFSETS && partition.is_none_or(|partition| partition == name.partition())
     };
     Ok((View::open_only(dir, is_wanted)?, there))
 }

@@ -2,13 +2,13 @@
 
 #![forbid(unsafe_code)]
 
-use super::Turn;
-use crate::coordinator::{Change, Fate};
+use super::ShardContext;
+use crate::coordinator::{Change, WriteOutcome};
 use crate::groups::Code;
-use crate::groups::answers::{self, refuse_join};
-use crate::groups::classic::{Classic, Joining, State};
+use crate::groups::classic::{ClassicGroup, GroupState, JoinContext};
 use crate::groups::own;
 use crate::groups::records::{group_key, offset_key};
+use crate::groups::responses::{self, refuse_join};
 use crate::groups::table::{Group, Members};
 use crate::net::Responder;
 use crate::runtime;
@@ -26,7 +26,7 @@ const TOMBSTONES_BYTES: usize = 256 << 10;
 /// A tombstone has at most this number of bytes beside its names.
 const KEY_BYTES: usize = 40;
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     pub(crate) fn join(
         &mut self,
         request: &JoinGroupRequest,
@@ -39,13 +39,13 @@ impl Turn<'_> {
         if self.has_consumers(&id) {
             return self.join_consumers(&id, request, client_id, client_host, answer);
         }
-        if self.has_applications(&id) || self.is_share_group(&id) {
+        if self.has_streams_members(&id) || self.is_share_group(&id) {
             return refuse_join(answer, request, Code::InconsistentGroupProtocol);
         }
         if let Err(code) = self.check_size(request) {
             return refuse_join(answer, request, code);
         }
-        self.end_application(&id);
+        self.end_streams(&id);
         self.become_classic(&id);
         if self.group(&id).is_some_and(|group| !group.is_classic()) {
             // The log has refused the change of the protocol.
@@ -55,7 +55,7 @@ impl Turn<'_> {
         if is_new && !request.member_id.is_empty() {
             return refuse_join(answer, request, Code::UnknownMemberId);
         }
-        let joining = Joining {
+        let joining = JoinContext {
             request,
             version,
             client_id,
@@ -65,7 +65,7 @@ impl Turn<'_> {
             unique: runtime::random_id().to_string(),
         };
         let group = self.state.table.groups.entry(id.clone()).or_insert_with(|| Group {
-            members: Members::Classic(Classic::new(now)),
+            members: Members::Classic(ClassicGroup::new(now)),
             ..Group::default()
         });
         let outcome = group.classic().map(|group| group.join(&joining, now, &limits));
@@ -73,7 +73,7 @@ impl Turn<'_> {
         if is_new && !outcome.to_store {
             // Kafka stores the new group too, and its member does not wait for that.
             group.is_stored = true;
-            let empty = (group_key(id.clone()), Some(Classic::new(now).to_stored().write()));
+            let empty = (group_key(id.clone()), Some(ClassicGroup::new(now).to_stored().write()));
             self.store_or_postpone(&[empty], |_, _| {}, |_, _| {});
         }
         self.deliver(&id, outcome);
@@ -110,7 +110,7 @@ impl Turn<'_> {
         let now = self.now();
         if self.classic(&request.group_id).is_none() {
             let code = Code::UnknownMemberId.code();
-            return answers::sync(answer, SyncGroupResponse::default().with_error_code(code));
+            return responses::sync(answer, SyncGroupResponse::default().with_error_code(code));
         }
         let ticket = self.keep(answer);
         let group = self.classic(&request.group_id);
@@ -154,7 +154,7 @@ impl Turn<'_> {
     /// Describes a group of the classic protocol. `None` if there is no such group.
     pub(crate) fn describe(&mut self, id: &StrBytes) -> Option<DescribedGroup> {
         let group = self.classic(id)?;
-        let is_stable = group.state() == State::Stable;
+        let is_stable = group.state() == GroupState::Stable;
         let protocol = group.protocol().filter(|_| is_stable).cloned().unwrap_or_default();
         let members = group.members().map(|(id, member)| {
             DescribedGroupMember::default()
@@ -204,11 +204,11 @@ impl Turn<'_> {
             return done(Err(Code::NonEmptyGroup));
         }
         let offsets = group.offsets.partitions();
-        self.bury(&own(id), offsets, true, done);
+        self.write_tombstones(&own(id), offsets, true, done);
     }
 
     /// Writes tombstones for offsets, and for the group itself if it goes.
-    pub(in crate::groups) fn bury(
+    pub(in crate::groups) fn write_tombstones(
         &mut self,
         id: &StrBytes,
         mut offsets: Vec<(StrBytes, i32)>,
@@ -222,8 +222,8 @@ impl Turn<'_> {
         });
         let count = fits.count().max(1).min(offsets.len());
         let later = offsets.split_off(count);
-        let tombstone = |(topic, number): &(StrBytes, i32)| {
-            (offset_key(id.clone(), topic.clone(), *number), None)
+        let tombstone = |(topic, partition): &(StrBytes, i32)| {
+            (offset_key(id.clone(), topic.clone(), *partition), None)
         };
         let mut changes: Vec<Change> = offsets.iter().map(tombstone).collect();
         // A member may have joined since the first tombstones were written.
@@ -234,18 +234,20 @@ impl Turn<'_> {
         if changes.is_empty() {
             return done(Ok(()));
         }
-        let (id, buried) = (id.clone(), id.clone());
-        let settle = move |turn: &mut Turn<'_>, fate| {
-            if fate != Fate::Undone {
-                let table = &mut turn.state.table;
-                offsets.iter().for_each(|(topic, number)| table.remove(&buried, topic, *number));
+        let (id, group_id) = (id.clone(), id.clone());
+        let settle = move |shard: &mut ShardContext<'_>, outcome| {
+            if outcome != WriteOutcome::RolledBack {
+                let table = &mut shard.state.table;
+                offsets
+                    .iter()
+                    .for_each(|(topic, partition)| table.remove(&group_id, topic, *partition));
                 if ends_group {
-                    table.forget(&buried);
+                    table.forget(&group_id);
                 }
             }
         };
-        self.store(&changes, settle, move |turn, stored| match stored {
-            Ok(()) if !later.is_empty() => turn.bury(&id, later, with_group, done),
+        self.store(&changes, settle, move |shard, stored| match stored {
+            Ok(()) if !later.is_empty() => shard.write_tombstones(&id, later, with_group, done),
             stored => done(stored),
         });
     }

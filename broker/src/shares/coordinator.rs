@@ -10,11 +10,14 @@
 
 #![forbid(unsafe_code)]
 
-use super::progress::{Key, Order, Progress, Stretch, merged, stretches};
+use super::state::{
+    PersisterApi, SharePartitionKey, ShareState, StateBatch, merged, state_batches,
+};
 use crate::collections::HashMap;
 use crate::context::Context;
 use crate::coordinator::{
-    self, Change, Fate, State, numbered, read_key, read_value, records, write_key, write_value,
+    self, Change, CoordinatorShard, WriteOutcome, numbered, read_key, read_value, records,
+    write_key, write_value,
 };
 use crate::error::code_of;
 use crate::gather::Gather;
@@ -34,28 +37,31 @@ const UPDATES_MAX: u32 = 500;
 /// The log is pruned when it has this many records beyond four for each snapshot.
 const PRUNED_RECORDS: i64 = if cfg!(test) { 100 } else { 50_000 };
 
-pub(super) type Turn<'a> = coordinator::Turn<'a, Stored>;
+pub(super) type ShardContext<'a> = coordinator::ShardContext<'a, ShareCoordinatorShard>;
 
 #[derive(Default)]
-pub(super) struct Stored {
-    entries: HashMap<Key, Entry>,
+pub(super) struct ShareCoordinatorShard {
+    entries: HashMap<SharePartitionKey, Entry>,
     /// The end of the log when it was last pruned.
     pruned_at: i64,
 }
 
 #[derive(Clone, Default)]
 struct Entry {
-    progress: Progress,
+    state: ShareState,
     snapshot_epoch: i32,
     /// The number of updates since the snapshot.
     updates: u32,
 }
 
-impl State for Stored {
+impl CoordinatorShard for ShareCoordinatorShard {
     type With = ();
 
-    fn load(_: &Context, partition: &Partition) -> Result<Stored, Code> {
-        let mut stored = Stored { pruned_at: partition.log_start_offset().0, ..Stored::default() };
+    fn load(_: &Context, partition: &Partition) -> Result<ShareCoordinatorShard, Code> {
+        let mut stored = ShareCoordinatorShard {
+            pruned_at: partition.log_start_offset().0,
+            ..ShareCoordinatorShard::default()
+        };
         for record in records(partition) {
             let record = record.map_err(|error| code_of(&error))?;
             if stored
@@ -68,53 +74,51 @@ impl State for Stored {
         Ok(stored)
     }
 
-    fn begin(_: &mut Turn<'_>) {}
+    fn on_loaded(_: &mut ShardContext<'_>) {}
 
-    fn end(_: &mut Turn<'_>) {}
+    fn on_unloaded(_: &mut ShardContext<'_>) {}
 
-    fn alarm(_: &mut Turn<'_>) {}
+    fn on_timer(_: &mut ShardContext<'_>) {}
 }
 
-impl Stored {
-    pub(super) fn get(&self, key: &Key) -> Option<&Progress> {
-        self.entries.get(key).map(|entry| &entry.progress)
+impl ShareCoordinatorShard {
+    pub(super) fn get(&self, key: &SharePartitionKey) -> Option<&ShareState> {
+        self.entries.get(key).map(|entry| &entry.state)
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = (&Key, &Progress)> {
-        self.entries.iter().map(|(key, entry)| (key, &entry.progress))
+    pub(super) fn all(&self) -> impl Iterator<Item = (&SharePartitionKey, &ShareState)> {
+        self.entries.iter().map(|(key, entry)| (key, &entry.state))
     }
 
     pub(super) fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Option<()> {
         let (kind, fields) = numbered(key)?;
         let ShareSnapshotKey { group_id, topic_id, partition } = read_key(fields)?;
-        let key = Key { group: group_id, topic: topic_id, number: partition };
+        let key = SharePartitionKey { group: group_id, topic: topic_id, partition };
         match (kind, value) {
             (SNAPSHOT, None) => drop(self.entries.remove(&key)),
             (SNAPSHOT, Some(value)) => {
                 let value: ShareSnapshotValue = read_value(value)?;
-                let progress = Progress {
+                let state = ShareState {
                     state_epoch: value.state_epoch,
                     leader_epoch: value.leader_epoch,
                     start: value.start_offset,
                     complete: value.delivery_complete_count,
-                    stretches: stretches!(value.state_batches => Stretch),
+                    state_batches: state_batches!(value.state_batches => StateBatch),
                 };
-                self.entries.insert(
-                    key,
-                    Entry { progress, snapshot_epoch: value.snapshot_epoch, updates: 0 },
-                );
+                self.entries
+                    .insert(key, Entry { state, snapshot_epoch: value.snapshot_epoch, updates: 0 });
             }
             (UPDATE, Some(value)) => {
                 let value: ShareUpdateValue = read_value(value)?;
                 let entry = self.entries.entry(key).or_default();
                 let (start, complete) = (value.start_offset, value.delivery_complete_count);
-                entry.progress.add(&Progress {
+                entry.state.add(&ShareState {
                     start,
                     complete,
-                    stretches: stretches!(value.state_batches => Stretch),
-                    ..Progress::default()
+                    state_batches: state_batches!(value.state_batches => StateBatch),
+                    ..ShareState::default()
                 });
-                entry.progress.leader_epoch = entry.progress.leader_epoch.max(value.leader_epoch);
+                entry.state.leader_epoch = entry.state.leader_epoch.max(value.leader_epoch);
                 entry.updates += 1;
             }
             _ => return None,
@@ -125,40 +129,40 @@ impl Stored {
     /// Carries an order out in memory, and returns the record of it.
     pub(super) fn change(
         &mut self,
-        key: &Key,
-        order: Order,
-        given: &Progress,
+        key: &SharePartitionKey,
+        api: PersisterApi,
+        given: &ShareState,
         now_ms: i64,
     ) -> Result<Change, Code> {
-        let entry = match order {
-            Order::Delete => {
+        let entry = match api {
+            PersisterApi::Delete => {
                 self.entries.remove(key);
                 return Ok((written(SNAPSHOT, key), None));
             }
-            Order::Initialize => self.entries.entry(key.clone()).or_default(),
+            PersisterApi::Initialize => self.entries.entry(key.clone()).or_default(),
             _ => self.entries.get_mut(key).ok_or(Code::InvalidRequest)?,
         };
-        let known = &mut entry.progress;
-        if order != Order::Initialize && given.leader_epoch < known.leader_epoch {
+        let known = &mut entry.state;
+        if api != PersisterApi::Initialize && given.leader_epoch < known.leader_epoch {
             return Err(Code::FencedLeaderEpoch);
         }
-        if order != Order::Read && given.state_epoch < known.state_epoch {
+        if api != PersisterApi::Read && given.state_epoch < known.state_epoch {
             return Err(Code::FencedStateEpoch);
         }
-        match order {
-            Order::Initialize => {
+        match api {
+            PersisterApi::Initialize => {
                 let complete = if given.start < 0 { -1 } else { 0 };
-                *known = Progress {
+                *known = ShareState {
                     state_epoch: given.state_epoch,
                     start: given.start,
                     complete,
-                    ..Progress::default()
+                    ..ShareState::default()
                 };
             }
-            Order::Write => known.add(given),
+            PersisterApi::Write => known.add(given),
             _ => known.leader_epoch = given.leader_epoch,
         }
-        Ok(match order == Order::Write && entry.updates < UPDATES_MAX {
+        Ok(match api == PersisterApi::Write && entry.updates < UPDATES_MAX {
             true => entry.update(key, given),
             false => entry.snapshot(key, now_ms),
         })
@@ -166,102 +170,104 @@ impl Stored {
 }
 
 impl Entry {
-    fn snapshot(&mut self, key: &Key, now_ms: i64) -> Change {
+    fn snapshot(&mut self, key: &SharePartitionKey, now_ms: i64) -> Change {
         (self.snapshot_epoch, self.updates) = (self.snapshot_epoch.saturating_add(1), 0);
         let value = ShareSnapshotValue {
             snapshot_epoch: self.snapshot_epoch,
-            state_epoch: self.progress.state_epoch,
-            leader_epoch: self.progress.leader_epoch,
-            start_offset: self.progress.start,
-            delivery_complete_count: self.progress.complete,
+            state_epoch: self.state.state_epoch,
+            leader_epoch: self.state.leader_epoch,
+            start_offset: self.state.start,
+            delivery_complete_count: self.state.complete,
             create_timestamp: now_ms,
             write_timestamp: now_ms,
-            state_batches: stretches!(self.progress.stretches => share_snapshot_value::StateBatch),
+            state_batches: state_batches!(self.state.state_batches => share_snapshot_value::StateBatch),
         };
         (written(SNAPSHOT, key), Some(write_value(&value, 0)))
     }
 
-    fn update(&mut self, key: &Key, given: &Progress) -> Change {
+    fn update(&mut self, key: &SharePartitionKey, given: &ShareState) -> Change {
         self.updates += 1;
-        let changed = merged(given.stretches.iter(), self.progress.start);
+        let changed = merged(given.state_batches.iter(), self.state.start);
         let value = ShareUpdateValue {
             snapshot_epoch: self.snapshot_epoch,
-            leader_epoch: self.progress.leader_epoch,
-            start_offset: self.progress.start,
-            delivery_complete_count: self.progress.complete,
-            state_batches: stretches!(changed => share_update_value::StateBatch),
+            leader_epoch: self.state.leader_epoch,
+            start_offset: self.state.start,
+            delivery_complete_count: self.state.complete,
+            state_batches: state_batches!(changed => share_update_value::StateBatch),
         };
         (written(UPDATE, key), Some(write_value(&value, 0)))
     }
 }
 
-fn written(kind: i16, key: &Key) -> Bytes {
+fn written(kind: i16, key: &SharePartitionKey) -> Bytes {
     write_key(
         kind,
         &ShareSnapshotKey {
             group_id: key.group.clone(),
             topic_id: key.topic,
-            partition: key.number,
+            partition: key.partition,
         },
     )
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Carries an order out. `done` runs when its record is committed.
-    pub(super) fn obey(
+    pub(super) fn execute(
         &mut self,
-        key: &Key,
-        order: Order,
-        given: &Progress,
-        done: impl FnOnce(Result<Progress, Code>) + Send + 'static,
+        key: &SharePartitionKey,
+        api: PersisterApi,
+        given: &ShareState,
+        done: impl FnOnce(Result<ShareState, Code>) + Send + 'static,
     ) {
-        let told = |state: &Stored| {
+        let outcome = |state: &ShareCoordinatorShard| {
             state
                 .entries
                 .get(key)
-                .filter(|_| order != Order::Write)
-                .map(|entry| entry.progress.clone())
+                .filter(|_| api != PersisterApi::Write)
+                .map(|entry| entry.state.clone())
                 .unwrap_or_default()
         };
-        if order != Order::Delete
-            && !self.context.topics.by_id(&key.topic).is_some_and(|topic| topic.has(key.number))
+        if api != PersisterApi::Delete
+            && !self.context.topics.by_id(&key.topic).is_some_and(|topic| topic.has(key.partition))
         {
             return done(Err(Code::UnknownTopicOrPartition));
         }
-        if order == Order::Summary {
+        if api == PersisterApi::Summary {
             // A group must not learn of a state that may still be undone.
-            let told = told(self.state);
-            return self.after_all(move |_, stored| done(stored.map(|()| told)));
+            let outcome = outcome(self.state);
+            return self.after_all(move |_, stored| done(stored.map(|()| outcome)));
         }
         let before = self.state.entries.get(key).cloned();
         // A single broker has no other leader to fence. Apache Kafka may have had the directory, and have stored an epoch that the log lacks.
-        if order == Order::Read
+        if api == PersisterApi::Read
             && self.context.member.is_none()
             && let Some(entry) = self.state.entries.get_mut(key)
         {
-            entry.progress.leader_epoch = given.leader_epoch;
+            entry.state.leader_epoch = given.leader_epoch;
         }
-        let change = match self.state.change(key, order, given, self.context.now_ms()) {
+        let change = match self.state.change(key, api, given, self.context.now_ms()) {
             Ok(change) => change,
             Err(code) => return done(Err(code)),
         };
-        let told = told(self.state);
-        self.store_entry(key.clone(), before, change, move |stored| done(stored.map(|()| told)));
+        let outcome = outcome(self.state);
+        self.store_entry(key.clone(), before, change, move |stored| done(stored.map(|()| outcome)));
         self.prune();
     }
 
     /// Stores the change of one entry, which was `before` until now.
     fn store_entry(
         &mut self,
-        key: Key,
+        key: SharePartitionKey,
         before: Option<Entry>,
         change: Change,
         done: impl FnOnce(Result<(), Code>) + Send + 'static,
     ) {
-        let settle = move |turn: &mut Turn<'_>, fate| match (fate, before) {
-            (Fate::Committed(_), _) => {}
-            (Fate::Undone, Some(before)) => drop(turn.state.entries.insert(key, before)),
-            (Fate::Undone, None) => drop(turn.state.entries.remove(&key)),
+        let settle = move |shard: &mut ShardContext<'_>, outcome| match (outcome, before) {
+            (WriteOutcome::Committed(_), _) => {}
+            (WriteOutcome::RolledBack, Some(before)) => {
+                drop(shard.state.entries.insert(key, before))
+            }
+            (WriteOutcome::RolledBack, None) => drop(shard.state.entries.remove(&key)),
         };
         self.store(&[change], settle, |_, stored| done(stored));
     }
@@ -277,7 +283,7 @@ impl Turn<'_> {
         let (context, leader) = (Arc::clone(self.context), self.leader().clone());
         let gone =
             self.state.entries.extract_if(|key, _| context.topics.by_id(&key.topic).is_none());
-        let mut changes: Vec<(Change, Key, Entry)> =
+        let mut changes: Vec<(Change, SharePartitionKey, Entry)> =
             gone.map(|(key, before)| ((written(SNAPSHOT, &key), None), key, before)).collect();
         changes.extend(self.state.entries.iter_mut().map(|(key, entry)| {
             let before = entry.clone();
@@ -321,22 +327,23 @@ mod tests {
         let server = start();
         let topic = server.broker().make_topic("t").unwrap().id;
         let ask =
-            |server: &Server, group: &'static str, order, (state_epoch, leader_epoch), start| {
+            |server: &Server, group: &'static str, api, (state_epoch, leader_epoch), start| {
                 let (sender, answer) = channel();
-                let given = Progress { state_epoch, leader_epoch, start, ..Progress::default() };
-                let key = Key { group: group.into(), topic, number: 0 };
+                let given =
+                    ShareState { state_epoch, leader_epoch, start, ..ShareState::default() };
+                let key = SharePartitionKey { group: group.into(), topic, partition: 0 };
                 server
                     .broker()
                     .shares
-                    .states
-                    .ask(key, order, given, move |told| sender.send(told).unwrap());
-                answer.recv().unwrap().map(|told| told.start)
+                    .persister
+                    .ask(key, api, given, move |outcome| sender.send(outcome).unwrap());
+                answer.recv().unwrap().map(|outcome| outcome.start)
             };
-        ask(&server, "idle", Order::Initialize, (1, 0), 7).unwrap();
-        ask(&server, "busy", Order::Initialize, (2, 0), 0).unwrap();
-        ask(&server, "busy", Order::Read, (0, 3), 0).unwrap();
+        ask(&server, "idle", PersisterApi::Initialize, (1, 0), 7).unwrap();
+        ask(&server, "busy", PersisterApi::Initialize, (2, 0), 0).unwrap();
+        ask(&server, "busy", PersisterApi::Read, (0, 3), 0).unwrap();
         for start in 1..=300 {
-            ask(&server, "busy", Order::Write, (2, 3), start).unwrap();
+            ask(&server, "busy", PersisterApi::Write, (2, 3), start).unwrap();
         }
         server.stop().unwrap();
 
@@ -344,28 +351,42 @@ mod tests {
         assert!(
             server.broker().engine.partition(SHARE_GROUPS, 0).unwrap().log_start_offset().0 >= 100
         );
-        assert_eq!(ask(&server, "busy", Order::Write, (1, 3), 400), Err(Code::FencedStateEpoch));
-        assert_eq!(ask(&server, "busy", Order::Write, (2, 2), 400), Err(Code::FencedLeaderEpoch));
         assert_eq!(
-            ["idle", "busy"].map(|group| ask(&server, group, Order::Summary, (0, 0), 0)),
+            ask(&server, "busy", PersisterApi::Write, (1, 3), 400),
+            Err(Code::FencedStateEpoch)
+        );
+        assert_eq!(
+            ask(&server, "busy", PersisterApi::Write, (2, 2), 400),
+            Err(Code::FencedLeaderEpoch)
+        );
+        assert_eq!(
+            ["idle", "busy"].map(|group| ask(&server, group, PersisterApi::Summary, (0, 0), 0)),
             [Ok(7), Ok(300)]
         );
         assert_eq!(
-            ask(&server, "busy", Order::Read, (0, 1), 0),
+            ask(&server, "busy", PersisterApi::Read, (0, 1), 0),
             Ok(300),
             "a single broker goes on with the epoch of its log"
         );
-        ask(&server, "busy", Order::Write, (2, 1), 400).unwrap();
+        ask(&server, "busy", PersisterApi::Write, (2, 1), 400).unwrap();
 
         let log = server.broker().engine.partition(SHARE_GROUPS, 0).unwrap();
         log.configure(&SettingsChange::new().set("max.message.bytes", "61").unwrap()).unwrap();
-        for (group, order) in
-            [("busy", Order::Write), ("idle", Order::Delete), ("new", Order::Initialize)]
-        {
-            assert_eq!(ask(&server, group, order, (2, 1), 500), Err(Code::UnknownServerError));
+        for (group, api) in [
+            ("busy", PersisterApi::Write),
+            ("idle", PersisterApi::Delete),
+            ("new", PersisterApi::Initialize),
+        ] {
+            assert_eq!(ask(&server, group, api, (2, 1), 500), Err(Code::UnknownServerError));
         }
         assert_eq!(
-            ["idle", "busy", "new"].map(|group| ask(&server, group, Order::Summary, (0, 0), 0)),
+            ["idle", "busy", "new"].map(|group| ask(
+                &server,
+                group,
+                PersisterApi::Summary,
+                (0, 0),
+                0
+            )),
             [Ok(7), Ok(400), Ok(-1)],
             "orders that the log refuses are undone"
         );

@@ -12,7 +12,7 @@
 #![forbid(unsafe_code)]
 
 use super::append::coordinator_code;
-use super::turn::{Log, Turn};
+use super::shard_context::{ShardContext, ShardLog};
 use crate::context::Context;
 use crate::leader::Leader;
 use crate::sync::{Mutex, MutexGuard};
@@ -23,7 +23,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
 /// What a coordinator knows of a partition. All of it can be read from the partition's log.
-pub(crate) trait State: Sized + Send + 'static {
+pub(crate) trait CoordinatorShard: Sized + Send + 'static {
     /// What the coordinator needs beside the context, such as another coordinator.
     type With: Clone + Send + Sync + 'static;
 
@@ -34,21 +34,21 @@ pub(crate) trait State: Sized + Send + 'static {
     fn load(context: &Context, partition: &Partition) -> Result<Self, Code>;
 
     /// Continues what was under way when the broker ended. This runs after the state is loaded, and before the tasks that have waited.
-    fn begin(turn: &mut Turn<'_, Self>);
+    fn on_loaded(shard: &mut ShardContext<'_, Self>);
 
     /// Ends what is under way, since the topic was deleted or there was an election. This is the last turn, and it can store nothing.
-    fn end(turn: &mut Turn<'_, Self>);
+    fn on_unloaded(shard: &mut ShardContext<'_, Self>);
 
-    /// Runs at the time that [`Turn::set_alarm`] was given.
-    fn alarm(turn: &mut Turn<'_, Self>);
+    /// Runs at the time that [`ShardContext::set_timer`] was given.
+    fn on_timer(shard: &mut ShardContext<'_, Self>);
 }
 
 /// A task for the state. It gets an error if the state cannot be loaded, or the coordinator has resigned.
-type Task<S> = Box<dyn FnOnce(Result<&mut Turn<'_, S>, Code>) + Send>;
+type Task<S> = Box<dyn FnOnce(Result<&mut ShardContext<'_, S>, Code>) + Send>;
 
-pub(crate) struct Part<S: State> {
+pub(crate) struct CoordinatorPartition<S: CoordinatorShard> {
     topic: Arc<Topic>,
-    number: i32,
+    index: i32,
     context: Weak<Context>,
     /// In a cluster: whether this broker led the partition when the part was made. It is an error after the coordinator has resigned, so that the
     /// part does not keep the log open.
@@ -57,21 +57,21 @@ pub(crate) struct Part<S: State> {
     inbox: Mutex<Inbox<S>>,
 }
 
-struct Inbox<S: State> {
+struct Inbox<S: CoordinatorShard> {
     /// Empty while `phase` is there.
     events: VecDeque<Event<S>>,
     /// `None` while a thread handles events.
     phase: Option<Phase<S>>,
 }
 
-enum Event<S: State> {
+enum Event<S: CoordinatorShard> {
     Task(Task<S>),
     Loaded(Result<Box<Loaded<S>>, Code>),
     /// The topic is deleted, or there was an election.
-    Gone,
+    Resign,
 }
 
-enum Phase<S: State> {
+enum Phase<S: CoordinatorShard> {
     Unloaded,
     /// With the tasks that wait until the state is loaded.
     Loading(Vec<Task<S>>),
@@ -80,22 +80,29 @@ enum Phase<S: State> {
     Resigned,
 }
 
-struct Loaded<S: State> {
-    log: Log<S>,
+struct Loaded<S: CoordinatorShard> {
+    log: ShardLog<S>,
     state: S,
 }
 
-impl<S: State> Part<S> {
+impl<S: CoordinatorShard> CoordinatorPartition<S> {
     pub(crate) fn new(
         topic: &Arc<Topic>,
-        number: i32,
+        index: i32,
         context: &Arc<Context>,
         with: S::With,
-    ) -> Arc<Part<S>> {
+    ) -> Arc<CoordinatorPartition<S>> {
         let inbox = Inbox { events: VecDeque::new(), phase: Some(Phase::Unloaded) };
-        let elected = context.elected(topic, number).map(Mutex::new);
+        let elected = context.elected(topic, index).map(Mutex::new);
         let (topic, context) = (Arc::clone(topic), Arc::downgrade(context));
-        Arc::new(Part { topic, number, context, elected, with, inbox: Mutex::new(inbox) })
+        Arc::new(CoordinatorPartition {
+            topic,
+            index,
+            context,
+            elected,
+            with,
+            inbox: Mutex::new(inbox),
+        })
     }
 
     /// Whether this broker is the coordinator, and has been since the part was made.
@@ -108,8 +115,8 @@ impl<S: State> Part<S> {
     }
 
     /// Whether the part can go on for this topic. If not, a new one takes its place.
-    pub(super) fn holds_for(&self, topic: &Topic, context: &Context) -> bool {
-        let is_elected = || context.elected(topic, self.number).is_some_and(|now| now.is_ok());
+    pub(super) fn is_valid_for(&self, topic: &Topic, context: &Context) -> bool {
+        let is_elected = || context.elected(topic, self.index).is_some_and(|now| now.is_ok());
         self.topic.id == topic.id
             && match self.elected() {
                 Some(Err(_)) => !is_elected(),
@@ -121,7 +128,7 @@ impl<S: State> Part<S> {
     /// broker is the coordinator.
     pub(crate) fn run(
         self: &Arc<Self>,
-        task: impl FnOnce(Result<&mut Turn<'_, S>, Code>) + Send + 'static,
+        task: impl FnOnce(Result<&mut ShardContext<'_, S>, Code>) + Send + 'static,
     ) {
         // The context exists until the last request has ended.
         let Some(context) = self.context.upgrade() else { return };
@@ -131,7 +138,7 @@ impl<S: State> Part<S> {
             // No other task waits or runs.
             Some(Phase::Loaded(mut loaded)) => {
                 drop(inbox);
-                task(Ok(&mut self.turn(&context, &mut loaded)));
+                task(Ok(&mut self.shard_context(&context, &mut loaded)));
                 self.work(&context, Phase::Loaded(loaded));
             }
             _ => self.post(&context, inbox, Event::Task(Box::new(task))),
@@ -139,8 +146,11 @@ impl<S: State> Part<S> {
     }
 
     /// Goes on with work that an earlier turn has begun, unless the coordinator has resigned. No request may wait for this task.
-    pub(crate) fn resume(self: &Arc<Self>, task: impl FnOnce(&mut Turn<'_, S>) + Send + 'static) {
-        self.run(|turn| turn.map(task).unwrap_or_default());
+    pub(crate) fn resume(
+        self: &Arc<Self>,
+        task: impl FnOnce(&mut ShardContext<'_, S>) + Send + 'static,
+    ) {
+        self.run(|shard| shard.map(task).unwrap_or_default());
     }
 
     pub(super) fn topic_id(&self) -> loglane::Uuid {
@@ -164,27 +174,27 @@ impl<S: State> Part<S> {
 
     /// Fails the tasks that wait until the partition is loaded, since the broker stops.
     pub(crate) fn stop(self: &Arc<Self>) {
-        self.tell(Event::Loaded(Err(Code::CoordinatorNotAvailable)));
+        self.notify(Event::Loaded(Err(Code::CoordinatorNotAvailable)));
     }
 
     /// Ends what is under way, since the topic was deleted or there was an election.
     pub(crate) fn resign(self: &Arc<Self>) {
-        self.tell(Event::Gone);
+        self.notify(Event::Resign);
     }
 
     fn inbox(&self) -> MutexGuard<'_, Inbox<S>> {
         self.inbox.lock()
     }
 
-    fn turn<'a>(
+    fn shard_context<'a>(
         self: &'a Arc<Self>,
         context: &'a Arc<Context>,
         loaded: &'a mut Loaded<S>,
-    ) -> Turn<'a, S> {
-        Turn { context, part: self, log: &mut loaded.log, state: &mut loaded.state }
+    ) -> ShardContext<'a, S> {
+        ShardContext { context, partition: self, log: &mut loaded.log, state: &mut loaded.state }
     }
 
-    fn tell(self: &Arc<Self>, event: Event<S>) {
+    fn notify(self: &Arc<Self>, event: Event<S>) {
         if let Some(context) = self.context.upgrade() {
             self.post(&context, self.inbox(), event);
         }
@@ -228,7 +238,7 @@ impl<S: State> Part<S> {
     ) -> Phase<S> {
         match (phase, event) {
             (Phase::Loaded(mut loaded), Event::Task(task)) => {
-                task(Ok(&mut self.turn(context, &mut loaded)));
+                task(Ok(&mut self.shard_context(context, &mut loaded)));
                 Phase::Loaded(loaded)
             }
             (Phase::Unloaded, Event::Task(task)) => {
@@ -248,7 +258,7 @@ impl<S: State> Part<S> {
                 let mut inbox = self.inbox();
                 tasks.into_iter().rev().for_each(|task| inbox.events.push_front(Event::Task(task)));
                 drop(inbox);
-                S::begin(&mut self.turn(context, &mut loaded));
+                S::on_loaded(&mut self.shard_context(context, &mut loaded));
                 Phase::Loaded(loaded)
             }
             (Phase::Loading(tasks), Event::Loaded(Err(code))) => {
@@ -260,7 +270,7 @@ impl<S: State> Part<S> {
             (Phase::Resigned, Event::Loaded(Ok(loaded))) => {
                 self.end(context, Phase::Loaded(loaded))
             }
-            (phase, Event::Gone) => self.end(context, phase),
+            (phase, Event::Resign) => self.end(context, phase),
             (phase, Event::Loaded(_)) => phase,
         }
     }
@@ -275,9 +285,9 @@ impl<S: State> Part<S> {
                 tasks.into_iter().for_each(|task| task(Err(Code::NotCoordinator)));
             }
             Phase::Loaded(mut loaded) => {
-                let mut turn = self.turn(context, &mut loaded);
-                turn.fail_writes();
-                S::end(&mut turn);
+                let mut shard = self.shard_context(context, &mut loaded);
+                shard.fail_writes();
+                S::on_unloaded(&mut shard);
             }
             Phase::Unloaded | Phase::Resigned => {}
         }
@@ -303,9 +313,9 @@ impl<S: State> Part<S> {
     }
 
     fn load(&self, context: &Context) -> Result<Box<Loaded<S>>, Code> {
-        let alone = || context.topics.partition(&self.topic, self.number).map(Leader::Alone);
+        let alone = || context.topics.partition(&self.topic, self.index).map(Leader::Alone);
         let leader = self.elected().unwrap_or_else(alone)?;
         let state = S::load(context, leader.log())?;
-        Ok(Box::new(Loaded { log: Log::new(leader), state }))
+        Ok(Box::new(Loaded { log: ShardLog::new(leader), state }))
     }
 }

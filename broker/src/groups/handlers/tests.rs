@@ -2,13 +2,13 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Sender, Turn};
+use super::{Sender, ShardContext};
 use crate::clock::TestClock;
-use crate::coordinator::{NotStored, State};
+use crate::coordinator::{AppendError, CoordinatorShard};
 use crate::groups::load::load;
 use crate::groups::recorded::{Recorded, to_log};
 use crate::groups::table::{Members, Table};
-use crate::groups::{Code, Shard};
+use crate::groups::{Code, GroupCoordinatorShard};
 use crate::internal::OFFSETS;
 use crate::security::Access;
 use crate::{Options, Server};
@@ -60,26 +60,26 @@ impl World {
     /// Runs a task in the turn of the group, and waits for what it sends.
     fn run<T: Send + 'static>(
         &self,
-        task: impl FnOnce(&mut Turn<'_>, mpsc::Sender<T>) + Send + 'static,
+        task: impl FnOnce(&mut ShardContext<'_>, mpsc::Sender<T>) + Send + 'static,
     ) -> T {
         let (sender, result) = mpsc::channel();
-        self.server.broker().groups.run(&GROUP, |turn| task(turn.unwrap(), sender));
+        self.server.broker().groups.run(&GROUP, |shard| task(shard.unwrap(), sender));
         result.recv_timeout(LONG).unwrap()
     }
 
-    fn refuse(&self, why: Option<NotStored>) {
-        self.run(move |turn, done| {
-            turn.refuse_appends(why);
+    fn refuse(&self, why: Option<AppendError>) {
+        self.run(move |shard, done| {
+            shard.refuse_appends(why);
             done.send(()).unwrap();
         });
     }
 
     /// Sends a heartbeat of a member whose rack has a name of this length, and returns the member's epoch.
-    fn beat(&self, member: &str, epoch: i32, rack_bytes: usize) -> Result<i32, Code> {
-        let (kind, states) = (self.kind, Arc::clone(&self.server.broker().shares.states));
+    fn heartbeat(&self, member: &str, epoch: i32, rack_bytes: usize) -> Result<i32, Code> {
+        let (kind, states) = (self.kind, Arc::clone(&self.server.broker().shares.persister));
         let (id, rack) = (StrBytes::from(member.to_owned()), Some("r".repeat(rack_bytes).into()));
         let topics = vec![StrBytes::from("t").into()];
-        let beaten = self.run(move |turn, done| match kind {
+        let result = self.run(move |shard, done| match kind {
             Kind::Consumer => {
                 let request = ConsumerGroupHeartbeatRequest::default()
                     .with_group_id(GROUP.into())
@@ -90,20 +90,20 @@ impl World {
                 let client_host: Arc<str> = "h".into();
                 let access = Access::new(None, None, &client_host);
                 let from = Sender { client_id: "c".into(), client_host, access };
-                turn.consumer_heartbeat(&request, from, None, move |beaten| {
-                    done.send(beaten.map(|response| response.member_epoch)).unwrap();
+                shard.consumer_heartbeat(&request, from, None, move |result| {
+                    done.send(result.map(|response| response.member_epoch)).unwrap();
                 });
             }
             Kind::Streams => {
-                let part = Subtopology::default().with_source_topics(topics);
+                let partition = Subtopology::default().with_source_topics(topics);
                 let request = StreamsGroupHeartbeatRequest::default()
                     .with_group_id(GROUP.into())
                     .with_member_id(id)
                     .with_member_epoch(epoch)
                     .with_rack_id(rack)
-                    .with_topology(Some(Topology::default().with_subtopologies(vec![part])));
-                turn.streams_heartbeat(&request, &"c".into(), "h", move |beaten| {
-                    done.send(beaten.map(|(response, _)| response.member_epoch)).unwrap();
+                    .with_topology(Some(Topology::default().with_subtopologies(vec![partition])));
+                shard.streams_heartbeat(&request, &"c".into(), "h", move |result| {
+                    done.send(result.map(|(response, _)| response.member_epoch)).unwrap();
                 });
             }
             Kind::Share => {
@@ -113,19 +113,19 @@ impl World {
                     .with_member_epoch(epoch)
                     .with_rack_id(rack)
                     .with_subscribed_topic_names(Some(topics));
-                turn.share_heartbeat(&states, &request, Default::default(), move |beaten| {
-                    done.send(beaten.map(|response| response.member_epoch)).unwrap();
+                shard.share_heartbeat(&states, &request, Default::default(), move |result| {
+                    done.send(result.map(|response| response.member_epoch)).unwrap();
                 });
             }
         });
-        beaten.map_err(|refusal| refusal.code)
+        result.map_err(|refusal| refusal.code)
     }
 
     /// Removes the members that are late after this time.
     fn pass(&self, seconds: u64) {
         self.clock.pass(Duration::from_secs(seconds));
-        self.run(|turn, done| {
-            Shard::alarm(turn);
+        self.run(|shard, done| {
+            GroupCoordinatorShard::on_timer(shard);
             done.send(()).unwrap();
         });
     }
@@ -140,9 +140,9 @@ impl World {
                 Members::Classic(_) => (group.state(), Vec::new()),
             })
         };
-        let memory = self.run(move |turn, done| {
-            turn.after_all(move |turn, stored| {
-                done.send(stored.map(|()| all(&turn.state.table))).unwrap();
+        let memory = self.run(move |shard, done| {
+            shard.after_all(move |shard, stored| {
+                done.send(stored.map(|()| all(&shard.state.table))).unwrap();
             });
         });
         let broker = self.server.broker();
@@ -155,14 +155,14 @@ impl World {
 #[test]
 fn a_member_that_is_too_large_to_store_is_refused_alone() {
     for world in KINDS.map(World::new) {
-        assert_eq!(world.beat("large", 0, BATCH_BYTES), Err(Code::UnknownServerError));
+        assert_eq!(world.heartbeat("large", 0, BATCH_BYTES), Err(Code::UnknownServerError));
         assert_eq!(world.state(), None, "a refused member makes no group");
-        let epoch = world.beat("a", 0, 1).unwrap();
-        assert_eq!(world.beat("large", 0, BATCH_BYTES), Err(Code::UnknownServerError));
-        assert_eq!(world.beat("a", epoch, BATCH_BYTES), Err(Code::UnknownServerError));
-        assert_eq!(world.beat("a", epoch, 1), Ok(epoch));
-        assert_eq!(world.beat("large", epoch, 1), Err(Code::UnknownMemberId));
-        world.beat("b", 0, 1).unwrap();
+        let epoch = world.heartbeat("a", 0, 1).unwrap();
+        assert_eq!(world.heartbeat("large", 0, BATCH_BYTES), Err(Code::UnknownServerError));
+        assert_eq!(world.heartbeat("a", epoch, BATCH_BYTES), Err(Code::UnknownServerError));
+        assert_eq!(world.heartbeat("a", epoch, 1), Ok(epoch));
+        assert_eq!(world.heartbeat("large", epoch, 1), Err(Code::UnknownMemberId));
+        world.heartbeat("b", 0, 1).unwrap();
         assert!(world.state().is_some());
     }
 }
@@ -170,14 +170,14 @@ fn a_member_that_is_too_large_to_store_is_refused_alone() {
 #[test]
 fn an_undo_brings_back_a_member_that_has_left_and_prolongs_no_other_session() {
     for world in KINDS.map(World::new) {
-        world.beat("silent", 0, 1).unwrap();
+        world.heartbeat("silent", 0, 1).unwrap();
         world.pass(30);
-        world.beat("a", 0, 1).unwrap();
-        world.refuse(Some(NotStored::Failed(Code::NotEnoughReplicas)));
-        assert_eq!(world.beat("a", -1, 1), Err(Code::CoordinatorNotAvailable));
+        world.heartbeat("a", 0, 1).unwrap();
+        world.refuse(Some(AppendError::Failed(Code::NotEnoughReplicas)));
+        assert_eq!(world.heartbeat("a", -1, 1), Err(Code::CoordinatorNotAvailable));
         world.refuse(None);
         world.state();
-        assert_eq!(world.beat("a", -1, 1), Ok(-1));
+        assert_eq!(world.heartbeat("a", -1, 1), Ok(-1));
         world.pass(16);
         assert_eq!(world.state(), Some("Empty"), "{:?}", world.kind);
     }
@@ -186,12 +186,13 @@ fn an_undo_brings_back_a_member_that_has_left_and_prolongs_no_other_session() {
 #[test]
 fn a_group_that_is_larger_than_a_batch_outlives_a_full_disk_and_the_end_of_all_sessions() {
     for world in KINDS.map(World::new) {
-        let join = |number: i32| world.beat(&format!("member-{number}"), 0, 200).unwrap();
-        (0..30).for_each(|number| _ = join(number));
-        world.refuse(Some(NotStored::DiskIsFull));
-        (30..59).for_each(|number| _ = join(number));
+        let join =
+            |partition: i32| world.heartbeat(&format!("member-{partition}"), 0, 200).unwrap();
+        (0..30).for_each(|partition| _ = join(partition));
+        world.refuse(Some(AppendError::DiskIsFull));
+        (30..59).for_each(|partition| _ = join(partition));
         let epoch = join(59);
-        assert_eq!(world.beat("member-59", epoch, 200), Ok(epoch));
+        assert_eq!(world.heartbeat("member-59", epoch, 200), Ok(epoch));
         world.refuse(None);
         join(60);
         assert_ne!(world.state(), Some("Empty"));

@@ -2,10 +2,12 @@
 
 #![forbid(unsafe_code)]
 
-use super::Turn;
+use super::ShardContext;
 use crate::context::Context;
 use crate::groups::Code;
-use crate::groups::consumer::{Around, Beat, Changes, ConsumerGroup, Matches, Refusal, matching};
+use crate::groups::consumer::{
+    Changes, ConsumerGroup, GroupContext, Heartbeat, Matches, Refusal, matching,
+};
 use crate::groups::own;
 use crate::groups::recorded::{Conversion, to_log};
 use crate::groups::table::Members;
@@ -39,15 +41,15 @@ fn missing(id: &StrBytes) -> Refusal {
 }
 
 /// Calls `task` with what a group of the consumer protocol needs to know of the broker.
-pub(in crate::groups) fn with_around<T>(
+pub(in crate::groups) fn with_group_context<T>(
     context: &Context,
     id: &str,
-    task: impl FnOnce(&Around<'_>) -> T,
+    task: impl FnOnce(&GroupContext<'_>) -> T,
 ) -> T {
     let millis = |time: std::time::Duration| i32::try_from(time.as_millis()).unwrap_or(i32::MAX);
     let options = &context.options;
     let [heartbeat_interval, session_timeout] = context.group_settings.times(options, id);
-    let around = Around {
+    let context = GroupContext {
         now: context.now(),
         session_timeout_ms: millis(session_timeout).into(),
         heartbeat_interval_ms: millis(heartbeat_interval),
@@ -57,10 +59,10 @@ pub(in crate::groups) fn with_around<T>(
         topic: &topic_in(&context.topics),
         name: &|id| context.topics.by_id(id).map(|topic| topic.name.clone()),
     };
-    task(&around)
+    task(&context)
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// A member joins, leaves, or tells that it is there. `done` gets the answer when everything that the answer tells is on disk.
     pub(crate) fn consumer_heartbeat(
         &mut self,
@@ -72,13 +74,13 @@ impl Turn<'_> {
         let id = own(&request.group_id);
         let (access, mut conversion) = (from.access.clone(), None);
         let is_leaving = LEAVES.contains(&request.member_epoch);
-        let beaten = match is_leaving {
+        let result = match is_leaving {
             true => self.consumer_leaves(&id, request),
-            false => self.consumer_beats(&id, request, from, matches, &mut conversion),
+            false => self.consumer_stays(&id, request, from, matches, &mut conversion),
         };
         self.state.table.drop_unused(&id);
-        let (response, changes) = match beaten {
-            Ok(beaten) => beaten,
+        let (response, changes) = match result {
+            Ok(result) => result,
             Err(refusal) => {
                 // The group has changed its protocol, though this member could not join.
                 if conversion.is_some() {
@@ -99,7 +101,7 @@ impl Turn<'_> {
         }
     }
 
-    fn consumer_beats(
+    fn consumer_stays(
         &mut self,
         id: &StrBytes,
         request: &ConsumerGroupHeartbeatRequest,
@@ -107,7 +109,7 @@ impl Turn<'_> {
         matches: Option<Matches>,
         conversion: &mut Option<Conversion>,
     ) -> Result<(ConsumerGroupHeartbeatResponse, Changes), Refusal> {
-        let beat = Beat {
+        let heartbeat = Heartbeat {
             request,
             client_id: own(&from.client_id),
             // Kafka's tools show this, and Java writes addresses so.
@@ -118,7 +120,7 @@ impl Turn<'_> {
         if request.member_epoch == 0 {
             *conversion = self.become_consumer(id)?;
         }
-        self.with_consumers(id, |group, around| group.heartbeat(&beat, around))
+        self.with_consumers(id, |group, context| group.heartbeat(&heartbeat, context))
             .unwrap_or_else(|| Err(missing(id)))
     }
 
@@ -130,7 +132,7 @@ impl Turn<'_> {
         let (member, epoch) = (&request.member_id, request.member_epoch);
         let instance = request.instance_id.as_ref();
         let left =
-            self.with_consumers(id, |group, around| group.leave(member, instance, epoch, around));
+            self.with_consumers(id, |group, context| group.leave(member, instance, epoch, context));
         let changes = left.unwrap_or_else(|| Err(missing(id)))?;
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(own(member)))
@@ -142,22 +144,23 @@ impl Turn<'_> {
     pub(in crate::groups) fn with_consumers<T>(
         &mut self,
         id: &StrBytes,
-        task: impl FnOnce(&mut ConsumerGroup, &Around<'_>) -> T,
+        task: impl FnOnce(&mut ConsumerGroup, &GroupContext<'_>) -> T,
     ) -> Option<T> {
         let context = self.context;
         let group = self.group(id)?.consumer()?;
-        Some(with_around(context, id, |around| task(group, around)))
+        Some(with_group_context(context, id, |context| task(group, context)))
     }
 
     /// Looks for new topics that match the regular expressions of members. This takes long, so another thread does it.
     fn match_again(&mut self, id: &StrBytes, access: Access) {
-        let patterns =
-            self.with_consumers(id, |group, around| group.patterns_to_match(around.topics_version));
+        let patterns = self
+            .with_consumers(id, |group, context| group.patterns_to_match(context.topics_version));
         let patterns = patterns.unwrap_or_default();
         if patterns.is_empty() {
             return;
         }
-        let (context, part, id) = (Arc::clone(self.context), Arc::clone(self.part), id.clone());
+        let (context, partition, id) =
+            (Arc::clone(self.context), Arc::clone(self.partition), id.clone());
         Arc::clone(&context).jobs.run(move || {
             let now_ms = context.now_ms();
             let found = patterns.into_iter().filter_map(|pattern| {
@@ -165,10 +168,10 @@ impl Turn<'_> {
                 Some((pattern, matches))
             });
             let found = found.collect();
-            part.resume(move |turn| {
+            partition.resume(move |shard| {
                 let matched =
-                    turn.with_consumers(&id, |group, around| group.matched(found, around));
-                turn.store_changes(&id, matched.unwrap_or_default(), drop);
+                    shard.with_consumers(&id, |group, context| group.matched(found, context));
+                shard.store_changes(&id, matched.unwrap_or_default(), drop);
             });
         });
     }

@@ -2,12 +2,12 @@
 
 #![forbid(unsafe_code)]
 
-use super::Turn;
+use super::ShardContext;
 use crate::configs::MigrationPolicy;
 use crate::groups::Code;
-use crate::groups::answers::{self, refuse_join};
-use crate::groups::classic::Joining;
-use crate::groups::consumer::About;
+use crate::groups::classic::JoinContext;
+use crate::groups::consumer::RecordKey;
+use crate::groups::responses::{self, refuse_join};
 use crate::groups::table::Group;
 use crate::net::Responder;
 use crate::runtime;
@@ -18,7 +18,7 @@ use loglane_protocol::messages::{
     HeartbeatRequest, JoinGroupRequest, SyncGroupRequest, SyncGroupResponse,
 };
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Whether members of the consumer protocol are in the group.
     pub(in crate::groups) fn has_consumers(&mut self, id: &StrBytes) -> bool {
         let group = self.group(id).and_then(Group::consumer);
@@ -36,7 +36,7 @@ impl Turn<'_> {
         if self.context.options.group_migration == MigrationPolicy::Disabled {
             return refuse_join(answer, request, Code::InconsistentGroupProtocol);
         }
-        let joining = Joining {
+        let joining = JoinContext {
             request,
             version: answer.version(),
             client_id,
@@ -44,11 +44,11 @@ impl Turn<'_> {
             ticket: 0,
             unique: runtime::random_id().to_string(),
         };
-        let joined = self.with_consumers(id, |group, around| group.join(&joining, around));
+        let joined = self.with_consumers(id, |group, context| group.join(&joining, context));
         let (response, changes) = match joined.unwrap_or(Err(Code::UnknownMemberId)) {
             Ok(joined) => joined,
             Err(code) => {
-                return answers::join(
+                return responses::join(
                     answer,
                     JoinGroupResponse::default().with_error_code(code.code()),
                 );
@@ -59,7 +59,7 @@ impl Turn<'_> {
                 Ok(()) => response,
                 Err(code) => response.with_error_code(code.code()),
             };
-            answers::join(answer, response);
+            responses::join(answer, response);
         });
         // The new member may have replaced the last one that speaks the consumer protocol.
         self.become_classic(id);
@@ -71,16 +71,16 @@ impl Turn<'_> {
         answer: Responder,
     ) {
         let id = &request.group_id;
-        let synced = self.with_consumers(id, |group, around| group.sync(request, around));
+        let synced = self.with_consumers(id, |group, context| group.sync(request, context));
         let response = synced
             .unwrap_or(Err(Code::UnknownMemberId))
             .unwrap_or_else(|code| SyncGroupResponse::default().with_error_code(code.code()));
-        self.store_changes::<About>(id, Vec::new(), move |stored| {
+        self.store_changes::<RecordKey>(id, Vec::new(), move |stored| {
             let response = match stored {
                 Ok(()) => response,
                 Err(code) => SyncGroupResponse::default().with_error_code(code.code()),
             };
-            answers::sync(answer, response);
+            responses::sync(answer, response);
         });
     }
 
@@ -89,10 +89,10 @@ impl Turn<'_> {
         request: &HeartbeatRequest,
     ) -> Result<(), Code> {
         let id = &request.group_id;
-        let beaten =
-            self.with_consumers(id, |group, around| group.classic_heartbeat(request, around));
+        let result =
+            self.with_consumers(id, |group, context| group.classic_heartbeat(request, context));
         self.watch(id);
-        beaten.unwrap_or(Err(Code::UnknownMemberId))
+        result.unwrap_or(Err(Code::UnknownMemberId))
     }
 
     pub(in crate::groups) fn leave_consumers(
@@ -101,7 +101,7 @@ impl Turn<'_> {
         members: &[MemberIdentity],
         done: impl FnOnce(Vec<Result<(), Code>>) + Send + 'static,
     ) {
-        let left = self.with_consumers(id, |group, around| group.classic_leave(members, around));
+        let left = self.with_consumers(id, |group, context| group.classic_leave(members, context));
         let (left, changes) = left.unwrap_or_default();
         self.store_changes(id, changes, move |stored| {
             done(left.into_iter().map(|left| left.and(stored)).collect());

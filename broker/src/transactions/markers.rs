@@ -5,11 +5,11 @@
 
 #![forbid(unsafe_code)]
 
-use super::log::{Log, Turn};
-use super::transaction::{Producer, State, Transaction};
+use super::log::{ShardContext, TransactionPartition};
+use super::transaction::{Producer, Transaction, TransactionState};
 use crate::cluster::{Marking, Member};
 use crate::context::Context;
-use crate::coordinator::Fate;
+use crate::coordinator::WriteOutcome;
 use crate::gather::Gather;
 use crate::internal::OFFSETS;
 use crate::leader::Uncommitted;
@@ -26,13 +26,13 @@ use std::time::Duration;
 pub(crate) type Reply = Box<dyn FnOnce(Result<Producer, Code>) + Send>;
 
 /// If something cannot be written, the next attempt comes after this time. The pause doubles each time, up to the maximum.
-const AGAIN: Duration = Duration::from_millis(100);
-const AGAIN_MAX: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// A transaction that is decided.
-struct Ending {
+struct PendingCompletion {
     context: Arc<Context>,
-    log: Arc<Log>,
+    log: Arc<TransactionPartition>,
     id: String,
     decided: Transaction,
     reply: Mutex<Option<Reply>>,
@@ -41,16 +41,16 @@ struct Ending {
 }
 
 /// A partition that is to get a marker.
-struct Place {
+struct MarkerTarget {
     topic: String,
-    number: i32,
+    partition: i32,
     coordinator_epoch: i32,
     /// Waits for all partitions of the transaction. This one has the place `index` there.
     all: Arc<Gather<()>>,
     index: usize,
 }
 
-impl Place {
+impl MarkerTarget {
     /// Notes that the partition has its marker, or needs none.
     fn done(self) {
         self.all.set(self.index, ());
@@ -58,15 +58,16 @@ impl Place {
 }
 
 /// Stores a decision, and carries it out when it is committed. That may be after the client has got an error for waiting too long.
-pub(super) fn decide(turn: &mut Turn<'_>, id: &str, decided: Transaction, reply: Reply) {
-    let (ending, now) = (Ending::new(turn, id, decided.clone(), Some(reply)), turn.now());
-    let waiting = Arc::clone(&ending);
-    let settle = move |turn: &mut Turn<'_>, fate| {
-        if fate != Fate::Undone {
-            ending.carry_out(turn.epoch());
+pub(super) fn decide(shard: &mut ShardContext<'_>, id: &str, decided: Transaction, reply: Reply) {
+    let (pending, now) =
+        (PendingCompletion::new(shard, id, decided.clone(), Some(reply)), shard.now());
+    let waiting = Arc::clone(&pending);
+    let settle = move |shard: &mut ShardContext<'_>, outcome| {
+        if outcome != WriteOutcome::RolledBack {
+            pending.write_markers(shard.epoch());
         }
     };
-    turn.write(id, decided, now, settle, move |_, written| {
+    shard.write(id, decided, now, settle, move |_, written| {
         if let Err(code) = written {
             waiting.reply(Err(code));
         }
@@ -74,15 +75,20 @@ pub(super) fn decide(turn: &mut Turn<'_>, id: &str, decided: Transaction, reply:
 }
 
 /// Carries out a decision that is stored already. No client waits for it.
-pub(super) fn finish(turn: &Turn<'_>, id: &str, decided: Transaction) {
-    Ending::new(turn, id, decided, None).carry_out(turn.epoch());
+pub(super) fn finish(shard: &ShardContext<'_>, id: &str, decided: Transaction) {
+    PendingCompletion::new(shard, id, decided, None).write_markers(shard.epoch());
 }
 
-impl Ending {
-    fn new(turn: &Turn<'_>, id: &str, decided: Transaction, reply: Option<Reply>) -> Arc<Ending> {
-        Arc::new(Ending {
-            context: Arc::clone(turn.context),
-            log: Arc::clone(turn.part),
+impl PendingCompletion {
+    fn new(
+        shard: &ShardContext<'_>,
+        id: &str,
+        decided: Transaction,
+        reply: Option<Reply>,
+    ) -> Arc<PendingCompletion> {
+        Arc::new(PendingCompletion {
+            context: Arc::clone(shard.context),
+            log: Arc::clone(shard.partition),
             id: id.to_owned(),
             decided,
 
@@ -91,108 +97,114 @@ impl Ending {
         })
     }
 
-    fn carry_out(self: &Arc<Ending>, coordinator_epoch: i32) {
+    fn write_markers(self: &Arc<PendingCompletion>, coordinator_epoch: i32) {
         let partitions = self.decided.partitions.iter();
-        let partitions =
-            partitions.flat_map(|(topic, all)| all.iter().map(move |number| (topic, *number)));
+        let partitions = partitions
+            .flat_map(|(topic, all)| all.iter().map(move |partition| (topic, *partition)));
         let this = Arc::clone(self);
         let all = Gather::new(partitions.clone().count(), move |_| {
             this.complete();
             this.answer();
         });
-        let places = partitions.enumerate().map(|(index, (topic, number))| Place {
+        let targets = partitions.enumerate().map(|(index, (topic, partition))| MarkerTarget {
             topic: topic.clone(),
-            number,
+            partition,
             coordinator_epoch,
             all: Arc::clone(&all),
             index,
         });
-        self.mark(places.collect());
+        self.mark(targets.collect());
     }
 
     /// Has the marker written to partitions.
-    fn mark(self: &Arc<Ending>, places: Vec<Place>) {
+    fn mark(self: &Arc<PendingCompletion>, targets: Vec<MarkerTarget>) {
         match &self.context.member {
             // The next coordinator finds the decision in the log.
             _ if !self.log.is_here() => self.answer(),
-            Some(member) => self.send(member, places),
-            None => places.into_iter().for_each(|place| self.append(place)),
+            Some(member) => self.send(member, targets),
+            None => targets.into_iter().for_each(|target| self.append(target)),
         }
     }
 
     /// Sends the marker to the brokers of a cluster that lead the partitions.
-    fn send(self: &Arc<Ending>, member: &Member, places: Vec<Place>) {
+    fn send(self: &Arc<PendingCompletion>, member: &Member, targets: Vec<MarkerTarget>) {
         let image = member.image();
-        let mut by_leader: BTreeMap<Option<BrokerId>, Vec<Place>> = BTreeMap::new();
-        for place in places {
-            let topic = image.topics.by_name(&place.topic);
-            match topic.filter(|topic| topic.partitions.contains_key(&place.number)) {
-                Some(topic) => {
-                    by_leader.entry(image.leader_of(topic, place.number)).or_default().push(place)
-                }
+        let mut by_leader: BTreeMap<Option<BrokerId>, Vec<MarkerTarget>> = BTreeMap::new();
+        for target in targets {
+            let topic = image.topics.by_name(&target.topic);
+            match topic.filter(|topic| topic.partitions.contains_key(&target.partition)) {
+                Some(topic) => by_leader
+                    .entry(image.leader_of(topic, target.partition))
+                    .or_default()
+                    .push(target),
                 // The topic was deleted, and the records with it.
-                None => place.done(),
+                None => target.done(),
             }
         }
-        for (leader, places) in by_leader {
-            let Some((leader, first)) = leader.zip(places.first()) else {
-                self.mark_again(places);
+        for (leader, targets) in by_leader {
+            let Some((leader, first)) = leader.zip(targets.first()) else {
+                self.retry_markers(targets);
                 continue;
             };
-            let partitions =
-                places.iter().map(|place| (TopicName(place.topic.clone().into()), place.number));
+            let partitions = targets
+                .iter()
+                .map(|target| (TopicName(target.topic.clone().into()), target.partition));
             let (marker, partitions, this) =
                 (self.marker(first), partitions.collect(), Arc::clone(self));
-            let then = Box::new(move |answers| this.sent(places, answers));
+            let then = Box::new(move |answers| this.sent(targets, answers));
             member.marking.send(leader, Marking { marker, partitions, then });
         }
     }
 
-    fn sent(self: &Arc<Ending>, places: Vec<Place>, answers: Vec<Result<(), Code>>) {
+    fn sent(
+        self: &Arc<PendingCompletion>,
+        targets: Vec<MarkerTarget>,
+        answers: Vec<Result<(), Code>>,
+    ) {
         let mut again = Vec::new();
-        for (place, answer) in places.into_iter().zip(answers) {
+        for (target, answer) in targets.into_iter().zip(answers) {
             match answer {
                 // A newer producer may write there only after this transaction has ended.
-                Ok(()) | Err(Code::InvalidProducerEpoch) => place.done(),
+                Ok(()) | Err(Code::InvalidProducerEpoch) => target.done(),
                 Err(code) => {
                     tracing::info!(
                         id = self.id,
-                        topic = place.topic,
+                        topic = target.topic,
                         ?code,
                         "a marker is sent again"
                     );
-                    again.push(place);
+                    again.push(target);
                 }
             }
         }
         if !again.is_empty() {
-            self.mark_again(again);
+            self.retry_markers(again);
         }
     }
 
     /// Writes the marker to a partition of a single broker.
-    fn append(self: &Arc<Ending>, place: Place) {
-        let Some(topic) = self.context.topics.by_name(&place.topic) else {
+    fn append(self: &Arc<PendingCompletion>, target: MarkerTarget) {
+        let Some(topic) = self.context.topics.by_name(&target.topic) else {
             // The topic was deleted, and the records with it.
-            return place.done();
+            return target.done();
         };
         let this = Arc::clone(self);
-        self.context.with_leader(&topic, place.number, move |leader| match leader {
-            Ok(leader) => leader.append_marker(&this.marker(&place), move |end| {
-                this.appended(place, end.map(drop))
+        self.context.with_leader(&topic, target.partition, move |leader| match leader {
+            Ok(leader) => leader.append_marker(&this.marker(&target), move |end| {
+                this.appended(target, end.map(drop))
             }),
-            Err(Code::UnknownTopicOrPartition) => place.done(),
-            Err(_) => this.mark_again(vec![place]),
+            Err(Code::UnknownTopicOrPartition) => target.done(),
+            Err(_) => this.retry_markers(vec![target]),
         });
     }
 
-    fn marker(&self, place: &Place) -> TransactionMarker {
+    fn marker(&self, target: &MarkerTarget) -> TransactionMarker {
         TransactionMarker {
             producer_id: self.decided.producer_id,
             producer_epoch: self.decided.epoch,
-            coordinator_epoch: place.coordinator_epoch,
+            coordinator_epoch: target.coordinator_epoch,
             outcome: match self.decided.state {
-                State::PrepareCommit => TransactionOutcome::Commit,
+                TransactionState::PrepareCommit => TransactionOutcome::Commit,
                 _ => TransactionOutcome::Abort,
             },
             transaction_version: self.decided.version,
@@ -200,70 +212,79 @@ impl Ending {
         }
     }
 
-    fn appended(self: &Arc<Ending>, mut place: Place, marked: Result<(), Uncommitted>) {
+    fn appended(
+        self: &Arc<PendingCompletion>,
+        mut target: MarkerTarget,
+        marked: Result<(), Uncommitted>,
+    ) {
         match marked {
             Ok(()) => {
-                if place.topic == OFFSETS {
-                    let is_committed = self.decided.state == State::PrepareCommit;
+                if target.topic == OFFSETS {
+                    let is_committed = self.decided.state == TransactionState::PrepareCommit;
                     let producer_id = self.decided.producer_id;
-                    self.log.with.transaction_ended(place.number, producer_id, is_committed);
+                    self.log.with.transaction_ended(target.partition, producer_id, is_committed);
                 }
-                place.done();
+                target.done();
             }
             // An Apache Kafka had the directory before, and has used a later epoch.
             Err(Uncommitted::Log(Error::Producer {
                 fault: ProducerFault::CoordinatorEpoch { current, .. },
                 ..
-            })) if current > place.coordinator_epoch => {
-                place.coordinator_epoch = current;
-                self.append(place);
+            })) if current > target.coordinator_epoch => {
+                target.coordinator_epoch = current;
+                self.append(target);
             }
             // A newer producer has written there. It may do so only after this transaction has ended.
             Err(Uncommitted::Log(Error::Producer { fault, .. })) => {
-                tracing::warn!(id = self.id, topic = place.topic, %fault, "a marker is out of date");
-                place.done();
+                tracing::warn!(id = self.id, topic = target.topic, %fault, "a marker is out of date");
+                target.done();
             }
             Err(error) => {
                 tracing::warn!(
                     id = self.id,
-                    topic = place.topic,
+                    topic = target.topic,
                     ?error,
                     "cannot write a marker yet"
                 );
-                self.mark_again(vec![place]);
+                self.retry_markers(vec![target]);
             }
         }
     }
 
-    fn mark_again(self: &Arc<Ending>, places: Vec<Place>) {
+    fn retry_markers(self: &Arc<PendingCompletion>, targets: Vec<MarkerTarget>) {
         self.answer();
-        self.again(move |this| this.mark(places));
+        self.retry(move |this| this.mark(targets));
     }
 
     /// Runs a task after a pause, since a write has failed.
-    fn again(self: &Arc<Ending>, task: impl FnOnce(&Arc<Ending>) + Send + 'static) {
+    fn retry(
+        self: &Arc<PendingCompletion>,
+        task: impl FnOnce(&Arc<PendingCompletion>) + Send + 'static,
+    ) {
         let failures = self.failures.fetch_add(1, Ordering::Relaxed).min(10);
         let this = Arc::clone(self);
-        self.context.timers.run_in((AGAIN * (1 << failures)).min(AGAIN_MAX), move || task(&this));
+        self.context
+            .timers
+            .run_in((RETRY_BACKOFF * (1 << failures)).min(RETRY_BACKOFF_MAX), move || task(&this));
     }
 
     /// Stores that the transaction is over. Nobody waits for this. The record is in the log before the next transaction, and if it is missing
     /// after a crash, the markers are written once more.
-    fn complete(self: &Arc<Ending>) {
+    fn complete(self: &Arc<PendingCompletion>) {
         let this = Arc::clone(self);
-        self.log.resume(move |turn| {
-            if turn.state.get(&this.id) != Some(&this.decided) {
+        self.log.resume(move |shard| {
+            if shard.state.get(&this.id) != Some(&this.decided) {
                 return;
             }
-            let (mut next, now) = (this.decided.clone(), turn.now());
+            let (mut next, now) = (this.decided.clone(), shard.now());
             next.complete(now.date_ms);
             let later = Arc::clone(&this);
-            let settle = move |_: &mut Turn<'_>, fate| {
-                if fate == Fate::Undone {
-                    later.again(Ending::complete);
+            let settle = move |_: &mut ShardContext<'_>, outcome| {
+                if outcome == WriteOutcome::RolledBack {
+                    later.retry(PendingCompletion::complete);
                 }
             };
-            turn.write(&this.id, next, now, settle, |_, _| {});
+            shard.write(&this.id, next, now, settle, |_, _| {});
         });
     }
 

@@ -3,8 +3,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::ending::decide;
-use super::log::Turn;
+use super::log::ShardContext;
+use super::markers::decide;
 use super::{Transactions, new_producer_id};
 use crate::clock::Now;
 use loglane::io::DateWatch;
@@ -12,28 +12,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The open transactions of a partition are checked at most once in this time.
-const BETWEEN_MS: i64 = 100;
+const CHECK_INTERVAL_MS: i64 = 100;
 /// The coordinator looks for unused ids this often, as Kafka does.
-const SWEEP_EVERY: Duration = Duration::from_secs(60 * 60);
+const EXPIRATION_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// The ids that are forgotten at once have this size at most, since their tombstones are one batch.
 const FORGOTTEN_BYTES: usize = 256 << 10;
 /// A tombstone has at most this number of bytes beside its id.
 const TOMBSTONE_BYTES: usize = 32;
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Aborts transactions that are open for too long, and fences their producers.
-    pub(super) fn abort_late(&mut self) {
+    pub(super) fn abort_timed_out(&mut self) {
         let now = self.now();
-        let late: Vec<Arc<str>> = self.state.late(now.steady_ms).cloned().collect();
-        late.iter().for_each(|id| self.abort(id, now));
-        self.expect_late(now.steady_ms);
+        let timed_out: Vec<Arc<str>> = self.state.timed_out(now.steady_ms).cloned().collect();
+        timed_out.iter().for_each(|id| self.abort(id, now));
+        self.schedule_timeout(now.steady_ms);
     }
 
     /// Sets the alarm to the time when the next transaction is late, of those whose time ends after `after_ms`.
-    pub(super) fn expect_late(&mut self, after_ms: i64) {
+    pub(super) fn schedule_timeout(&mut self, after_ms: i64) {
         let due_ms = self.state.next_due_ms(after_ms);
         if due_ms < i64::MAX {
-            self.set_alarm(due_ms.max(self.now().steady_ms + BETWEEN_MS));
+            self.set_timer(due_ms.max(self.now().steady_ms + CHECK_INTERVAL_MS));
         }
     }
 
@@ -57,29 +57,29 @@ impl Turn<'_> {
 }
 
 /// Looks for unused ids again and again, after a pause each time.
-pub(super) fn sweep_later(all: &Arc<Transactions>, watch: DateWatch) {
+pub(super) fn schedule_expiration(all: &Arc<Transactions>, watch: DateWatch) {
     let expiration = all.context.options.transactional_id_expiration;
-    let pause = expiration.clamp(Duration::from_millis(100), SWEEP_EVERY);
+    let pause = expiration.clamp(Duration::from_millis(100), EXPIRATION_INTERVAL);
     let next = Arc::downgrade(all);
     all.context.timers.run_in(pause, move || {
         let Some(all) = next.upgrade() else { return };
         // If the date was just set, it may have been wrong, and somebody may set it once more.
         if !watch.was_set(&*all.context.clock) {
-            sweep(&all);
+            expire_ids(&all);
         }
-        sweep_later(&all, watch);
+        schedule_expiration(&all, watch);
     });
 }
 
-fn sweep(all: &Transactions) {
+fn expire_ids(all: &Transactions) {
     for log in all.logs().iter().filter(|log| log.is_loaded()) {
-        log.resume(|turn| turn.forget_unused());
+        log.resume(|shard| shard.forget_unused());
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Partitions, Producer, State};
+    use super::super::{Partitions, Producer, TransactionState};
     use super::*;
     use crate::clock::TestClock;
     use crate::{Options, Server};
@@ -112,26 +112,26 @@ mod tests {
         entered.recv().unwrap().unwrap();
     }
 
-    fn state(all: &Arc<Transactions>, id: &str) -> State {
+    fn state(all: &Arc<Transactions>, id: &str) -> TransactionState {
         let (sender, found) = channel();
         all.find(id, move |state| sender.send(state).unwrap());
         found.recv().unwrap().unwrap().state
     }
 
     /// Looks for what is late, as the alarm does.
-    fn look(all: &Transactions) {
-        all.logs().iter().for_each(|log| log.run(|turn| turn.unwrap().abort_late()));
+    fn check_timeouts(all: &Transactions) {
+        all.logs().iter().for_each(|log| log.run(|shard| shard.unwrap().abort_timed_out()));
     }
 
     /// Looks for what is late, and waits until it is aborted.
     fn is_aborted(all: &Arc<Transactions>, id: &str) -> bool {
-        look(all);
+        check_timeouts(all);
         let deadline = Instant::now() + Duration::from_secs(300);
-        while state(all, id) == State::PrepareAbort {
+        while state(all, id) == TransactionState::PrepareAbort {
             assert!(Instant::now() < deadline, "the transaction does not end");
             std::thread::sleep(Duration::from_millis(1));
         }
-        state(all, id) == State::CompleteAbort
+        state(all, id) == TransactionState::CompleteAbort
     }
 
     #[test]
@@ -162,7 +162,7 @@ mod tests {
 
         let server = start(dir.path(), &clock);
         let all = &server.broker().transactions;
-        assert!(state(all, "a") == State::Ongoing && !is_aborted(all, "a"));
+        assert!(state(all, "a") == TransactionState::Ongoing && !is_aborted(all, "a"));
         clock.pass(Duration::from_secs(20));
         assert!(is_aborted(all, "a"));
         server.stop().unwrap();
@@ -178,7 +178,7 @@ mod tests {
         assert!(is_aborted(all, "a"));
         begin(all, "open");
         let known = || {
-            sweep(all);
+            expire_ids(all);
             let (sender, found) = channel();
             all.all(|id, _| Some(id.to_owned()), move |all| sender.send(all).unwrap());
             let mut known = found.recv().unwrap().unwrap();

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::window::Window;
+use super::in_flight::InFlightRecords;
 use crate::configs::QueueRules;
 use loglane::format::{BatchHeader, HEADER_BYTES};
 use loglane::{Error, FetchOptions, Isolation, Lease, Offset, Partition};
@@ -15,7 +15,7 @@ const BYTES_MAX: u64 = 1 << 20;
 
 /// What a worker asks for.
 #[derive(Clone, Copy)]
-pub(crate) struct Wish {
+pub(crate) struct AcquireLimits {
     pub(crate) records: i64,
     pub(crate) bytes: u64,
     /// The response lists the records in ranges of whole batches, each with at least this many.
@@ -26,7 +26,7 @@ pub(crate) struct Wish {
     pub(crate) may_wait: bool,
 }
 
-pub(crate) enum Taken {
+pub(crate) enum Acquired {
     Records(Lease, Vec<AcquiredRecords>),
     Nothing,
     /// The records are not in memory, and this thread must not wait.
@@ -34,7 +34,7 @@ pub(crate) enum Taken {
 }
 
 /// What a share partition has for a request that waits for some bytes.
-pub(crate) enum Supply {
+pub(crate) enum Availability {
     Nothing,
     /// The log has only this many bytes from the first available offset on.
     Few((Partition, Offset), u64),
@@ -42,7 +42,7 @@ pub(crate) enum Supply {
 }
 
 /// Batches that were found without the lock of their queue.
-pub(super) struct Found {
+pub(super) struct FetchedBatches {
     lease: Lease,
     /// The offsets that the worker gets, as far as they are still free.
     ranges: Vec<Range<i64>>,
@@ -60,10 +60,15 @@ pub(super) fn end_of(log: &Partition, rules: &QueueRules) -> i64 {
 
 /// Measures the log from an offset on, without waiting for the disk. Records that are not in memory or in an older segment count as enough. So do
 /// those that cannot be read: the attempt to take them says why.
-pub(super) fn measure(log: Partition, from: i64, bytes_min: u64, rules: &QueueRules) -> Supply {
+pub(super) fn measure(
+    log: Partition,
+    from: i64,
+    bytes_min: u64,
+    rules: &QueueRules,
+) -> Availability {
     let end = end_of(&log, rules);
     if from >= end {
-        return Supply::Nothing;
+        return Availability::Nothing;
     }
     let options = FetchOptions {
         max_bytes: bytes_min,
@@ -72,9 +77,9 @@ pub(super) fn measure(log: Partition, from: i64, bytes_min: u64, rules: &QueueRu
     };
     match log.try_fetch(Offset(from), &options) {
         Ok(Some(lease)) if lease.next_offset().0 >= end => {
-            Supply::Few((log, Offset(from)), lease.bytes())
+            Availability::Few((log, Offset(from)), lease.bytes())
         }
-        _ => Supply::Enough,
+        _ => Availability::Enough,
     }
 }
 
@@ -82,26 +87,26 @@ pub(super) fn measure(log: Partition, from: i64, bytes_min: u64, rules: &QueueRu
 pub(super) fn find(
     log: &Partition,
     offsets: Range<i64>,
-    wish: Wish,
+    limits: AcquireLimits,
     isolation: Isolation,
-) -> Result<Option<Found>, Error> {
+) -> Result<Option<FetchedBatches>, Error> {
     let fetch = |max_bytes: u64| {
         let (from, options) = (
             Offset(offsets.start),
             FetchOptions { max_bytes: max_bytes.max(1), isolation, ..FetchOptions::default() },
         );
-        match wish.may_wait {
+        match limits.may_wait {
             true => {
                 log.fetch(from, &options).and_then(|lease| lease.read_ahead().map(|()| Some(lease)))
             }
             false => log.try_fetch(from, &options),
         }
     };
-    let Some(mut lease) = fetch(wish.bytes.min(BYTES_MAX))? else { return Ok(None) };
+    let Some(mut lease) = fetch(limits.bytes.min(BYTES_MAX))? else { return Ok(None) };
     let (mut position, mut next, mut skipped) = (0, offsets.start, Vec::new());
     let (mut ranges, mut from) = (Vec::new(), offsets.start);
     while position < lease.bytes() && next < offsets.end {
-        if !wish.is_strict && next - from >= wish.range_records {
+        if !limits.is_strict && next - from >= limits.range_records {
             ranges.push(std::mem::replace(&mut from, next)..next);
         }
         let mut bytes = [0; HEADER_BYTES];
@@ -129,21 +134,26 @@ pub(super) fn find(
     }
     // A worker takes a locked offset without a record for a gap, so it must get none that the lease does not cover.
     let end =
-        next.min(lease.next_offset().0).min(if wish.is_strict { offsets.end } else { i64::MAX });
+        next.min(lease.next_offset().0).min(if limits.is_strict { offsets.end } else { i64::MAX });
     ranges.push(from..end);
     ranges.iter_mut().for_each(|range| range.end = range.end.min(end));
     ranges.retain(|range| !range.is_empty());
-    Ok(Some(Found { lease, ranges, skipped }))
+    Ok(Some(FetchedBatches { lease, ranges, skipped }))
 }
 
-impl Found {
-    pub(super) fn lock(self, window: &mut Window, worker: &StrBytes, until_ms: i64) -> Taken {
-        self.skipped.into_iter().for_each(|offsets| window.skip(offsets));
+impl FetchedBatches {
+    pub(super) fn lock(
+        self,
+        in_flight: &mut InFlightRecords,
+        member_id: &StrBytes,
+        until_ms: i64,
+    ) -> Acquired {
+        self.skipped.into_iter().for_each(|offsets| in_flight.skip(offsets));
         let locked: Vec<_> = self
             .ranges
             .into_iter()
-            .flat_map(|range| window.lock(range, worker, until_ms))
+            .flat_map(|range| in_flight.lock(range, member_id, until_ms))
             .collect();
-        if locked.is_empty() { Taken::Nothing } else { Taken::Records(self.lease, locked) }
+        if locked.is_empty() { Acquired::Nothing } else { Acquired::Records(self.lease, locked) }
     }
 }

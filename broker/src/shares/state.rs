@@ -16,22 +16,22 @@ pub(super) const ARCHIVED: i8 = 4;
 
 /// A partition of a group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(crate) struct Key {
+pub(crate) struct SharePartitionKey {
     pub(crate) group: StrBytes,
     pub(crate) topic: Uuid,
-    pub(crate) number: i32,
+    pub(crate) partition: i32,
 }
 
-impl Key {
+impl SharePartitionKey {
     /// The text whose hash chooses the partition of `__share_group_state`.
     pub(super) fn text(&self) -> String {
-        format!("{}:{}:{}", self.group.as_str(), topic_id_text(self.topic), self.number)
+        format!("{}:{}:{}", self.group.as_str(), topic_id_text(self.topic), self.partition)
     }
 }
 
 /// What a coordinator is asked to do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Order {
+pub(crate) enum PersisterApi {
     /// Begin anew, with a state epoch and a start.
     Initialize,
     /// Tell everything to a leader, and refuse earlier leaders from now on.
@@ -45,7 +45,7 @@ pub(crate) enum Order {
 
 /// Records in a row with the same state, which were given equally often.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Stretch {
+pub(crate) struct StateBatch {
     pub(super) first_offset: i64,
     pub(super) last_offset: i64,
     pub(super) delivery_state: i8,
@@ -53,7 +53,7 @@ pub(crate) struct Stretch {
 }
 
 /// Copies a list of stretches to a list of another type. Each of Kafka's messages has a type of its own with the same fields.
-macro_rules! stretches {
+macro_rules! state_batches {
     ($from:expr => $to:ty) => {{
         type To = $to;
         let all = $from.iter().map(|one| To {
@@ -65,10 +65,10 @@ macro_rules! stretches {
         all.collect::<Vec<To>>()
     }};
 }
-pub(super) use stretches;
+pub(super) use state_batches;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Progress {
+pub(crate) struct ShareState {
     /// It rises when an administrator resets the offsets.
     pub(crate) state_epoch: i32,
     pub(crate) leader_epoch: i32,
@@ -76,24 +76,30 @@ pub(crate) struct Progress {
     pub(crate) start: i64,
     /// How many records from `start` on are done; −1 if that is not known.
     pub(crate) complete: i32,
-    pub(crate) stretches: Vec<Stretch>,
+    pub(crate) state_batches: Vec<StateBatch>,
 }
 
-impl Default for Progress {
-    fn default() -> Progress {
-        Progress { state_epoch: 0, leader_epoch: 0, start: -1, complete: -1, stretches: Vec::new() }
+impl Default for ShareState {
+    fn default() -> ShareState {
+        ShareState {
+            state_epoch: 0,
+            leader_epoch: 0,
+            start: -1,
+            complete: -1,
+            state_batches: Vec::new(),
+        }
     }
 }
 
-impl Progress {
+impl ShareState {
     /// The progress of a group that begins at this offset.
-    pub(crate) fn at(start: i64, state_epoch: i32) -> Progress {
-        Progress { state_epoch, start, complete: 0, ..Progress::default() }
+    pub(crate) fn at(start: i64, state_epoch: i32) -> ShareState {
+        ShareState { state_epoch, start, complete: 0, ..ShareState::default() }
     }
 
     /// The offset behind the last record that it knows of.
     pub(crate) fn end(&self) -> i64 {
-        self.stretches.iter().map(|one| one.last_offset + 1).fold(self.start, i64::max)
+        self.state_batches.iter().map(|one| one.last_offset + 1).fold(self.start, i64::max)
     }
 
     /// How many of these offsets from `start` on are done.
@@ -107,35 +113,36 @@ impl Progress {
     }
 
     fn count(&self, offsets: &Range<i64>, states: &[i8]) -> i64 {
-        let all = merged(self.stretches.iter(), self.start.max(offsets.start)).into_iter();
+        let all = merged(self.state_batches.iter(), self.start.max(offsets.start)).into_iter();
         let all = all.filter(|one| states.contains(&one.delivery_state));
         all.map(|one| (offsets.end.min(one.last_offset + 1) - one.first_offset).max(0)).sum()
     }
 
     /// What is left of it when the log is truncated to `end`. `None` if it knows of no record from there on.
-    pub(crate) fn cut_at(&self, end: i64) -> Option<Progress> {
+    pub(crate) fn cut_at(&self, end: i64) -> Option<ShareState> {
         if self.end() <= end {
             return None;
         }
-        let left = self.stretches.iter().filter(|one| one.first_offset < end);
-        let left = left.map(|one| Stretch { last_offset: one.last_offset.min(end - 1), ..*one });
-        Some(Progress {
+        let left = self.state_batches.iter().filter(|one| one.first_offset < end);
+        let left = left.map(|one| StateBatch { last_offset: one.last_offset.min(end - 1), ..*one });
+        Some(ShareState {
             complete: i32::try_from(self.done_among(&(0..end))).unwrap_or(i32::MAX),
-            stretches: left.collect(),
-            ..Progress::at(self.start.min(end), self.state_epoch)
+            state_batches: left.collect(),
+            ..ShareState::at(self.start.min(end), self.state_epoch)
         })
     }
 
     /// Adds changes. They may come twice or late, so nothing goes back.
-    pub(super) fn add(&mut self, change: &Progress) {
+    pub(super) fn add(&mut self, change: &ShareState) {
         (self.start, self.complete) =
             (self.start, self.complete).max((change.start, change.complete));
-        self.stretches = merged(self.stretches.iter().chain(&change.stretches), self.start);
+        self.state_batches =
+            merged(self.state_batches.iter().chain(&change.state_batches), self.start);
     }
 }
 
 /// Sorts stretches, and cuts them at `start`. Where they overlap the higher count wins, and then the higher state, as in Kafka.
-pub(super) fn merged<'s>(all: impl Iterator<Item = &'s Stretch>, start: i64) -> Vec<Stretch> {
+pub(super) fn merged<'s>(all: impl Iterator<Item = &'s StateBatch>, start: i64) -> Vec<StateBatch> {
     let mut edges = Vec::new();
     for one in all.filter(|one| one.last_offset >= one.first_offset.max(start)) {
         let rank = (one.delivery_count, one.delivery_state);
@@ -146,7 +153,7 @@ pub(super) fn merged<'s>(all: impl Iterator<Item = &'s Stretch>, start: i64) -> 
     }
     edges.sort_unstable();
     let (mut open, mut merged, mut from) =
-        (BTreeMap::<(i16, i8), i32>::new(), Vec::<Stretch>::new(), start);
+        (BTreeMap::<(i16, i8), i32>::new(), Vec::<StateBatch>::new(), start);
     for (offset, rank, step) in edges {
         if let Some((&(delivery_count, delivery_state), _)) =
             open.last_key_value().filter(|_| offset > from)
@@ -158,7 +165,7 @@ pub(super) fn merged<'s>(all: impl Iterator<Item = &'s Stretch>, start: i64) -> 
                 {
                     last.last_offset = offset - 1;
                 }
-                _ => merged.push(Stretch {
+                _ => merged.push(StateBatch {
                     first_offset: from,
                     last_offset: offset - 1,
                     delivery_state,
@@ -178,8 +185,8 @@ pub(super) fn merged<'s>(all: impl Iterator<Item = &'s Stretch>, start: i64) -> 
 mod tests {
     use super::*;
 
-    fn of(all: &[(i64, i64, i8, i16)]) -> Vec<Stretch> {
-        let one = |&(first_offset, last_offset, delivery_state, delivery_count)| Stretch {
+    fn of(all: &[(i64, i64, i8, i16)]) -> Vec<StateBatch> {
+        let one = |&(first_offset, last_offset, delivery_state, delivery_count)| StateBatch {
             first_offset,
             last_offset,
             delivery_state,
@@ -190,16 +197,16 @@ mod tests {
 
     #[test]
     fn a_truncation_leaves_what_is_known_of_earlier_records() {
-        let stretches = of(&[(5, 5, ARCHIVING, 1), (6, 9, ACCEPTED, 1), (12, 13, ARCHIVED, 1)]);
-        let progress = Progress { stretches, ..Progress::at(5, 1) };
-        assert_eq!((progress.done_among(&(8..13)), progress.archiving()), (3, 1));
-        assert_eq!(progress.cut_at(14), None);
-        let stretches = of(&[(5, 5, ARCHIVING, 1), (6, 7, ACCEPTED, 1)]);
+        let state_batches = of(&[(5, 5, ARCHIVING, 1), (6, 9, ACCEPTED, 1), (12, 13, ARCHIVED, 1)]);
+        let state = ShareState { state_batches, ..ShareState::at(5, 1) };
+        assert_eq!((state.done_among(&(8..13)), state.archiving()), (3, 1));
+        assert_eq!(state.cut_at(14), None);
+        let state_batches = of(&[(5, 5, ARCHIVING, 1), (6, 7, ACCEPTED, 1)]);
         assert_eq!(
-            progress.cut_at(8),
-            Some(Progress { stretches, complete: 2, ..Progress::at(5, 1) })
+            state.cut_at(8),
+            Some(ShareState { state_batches, complete: 2, ..ShareState::at(5, 1) })
         );
-        assert_eq!(progress.cut_at(3), Some(Progress::at(3, 1)));
+        assert_eq!(state.cut_at(3), Some(ShareState::at(3, 1)));
     }
 
     #[test]

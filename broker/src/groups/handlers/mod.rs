@@ -25,17 +25,17 @@ mod tests;
 
 pub(crate) use commits::{NewOffset, Prepared, Stale};
 pub(crate) use consumer::Sender;
-pub(super) use migration::{Moving, MovingMember};
+pub(super) use migration::{MigratingGroup, MigratingMember};
 
-use super::answers;
-use super::classic::{Classic, Limits, Outcome, Ticket};
+use super::classic::{ClassicGroup, Limits, Outcome, Ticket};
 use super::load::load;
 use super::records::group_key;
+use super::responses;
 use super::share::ShareGroup;
 use super::table::{Group, Members, Table};
 use crate::collections::HashMap;
 use crate::context::Context;
-use crate::coordinator::{self, Change, Fate, State};
+use crate::coordinator::{self, Change, CoordinatorShard, WriteOutcome};
 use crate::net::Responder;
 use loglane::Partition;
 use loglane_protocol::ResponseError as Code;
@@ -44,7 +44,7 @@ use std::collections::BTreeSet;
 
 /// The groups of a partition, and the answers that wait for them.
 #[derive(Default)]
-pub(crate) struct Shard {
+pub(crate) struct GroupCoordinatorShard {
     pub(super) table: Table,
     /// How many changes of a group are not committed yet. Those of the classic protocol do not count.
     pub(super) unsettled: HashMap<StrBytes, usize>,
@@ -55,58 +55,58 @@ pub(crate) struct Shard {
     due_of: HashMap<StrBytes, i64>,
 }
 
-pub(crate) type Turn<'a> = coordinator::Turn<'a, Shard>;
+pub(crate) type ShardContext<'a> = coordinator::ShardContext<'a, GroupCoordinatorShard>;
 
-impl State for Shard {
+impl CoordinatorShard for GroupCoordinatorShard {
     type With = ();
 
-    fn load(context: &Context, partition: &Partition) -> Result<Shard, Code> {
+    fn load(context: &Context, partition: &Partition) -> Result<GroupCoordinatorShard, Code> {
         let table = load(partition, context.now())?;
-        Ok(Shard { table, ..Shard::default() })
+        Ok(GroupCoordinatorShard { table, ..GroupCoordinatorShard::default() })
     }
 
     /// From now on, members have to tell that they are there.
-    fn begin(turn: &mut Turn<'_>) {
-        let groups: Vec<_> = turn.state.table.groups.keys().cloned().collect();
+    fn on_loaded(shard: &mut ShardContext<'_>) {
+        let groups: Vec<_> = shard.state.table.groups.keys().cloned().collect();
         for id in groups {
-            turn.expect_members(&id);
-            turn.watch(&id);
+            shard.expect_members(&id);
+            shard.watch(&id);
         }
     }
 
     /// Answers all clients that wait, so that they look for the next coordinator.
-    fn end(turn: &mut Turn<'_>) {
-        for mut group in std::mem::take(&mut turn.state.table).groups.into_values() {
-            turn.interrupt(&mut group.members, Code::NotCoordinator);
+    fn on_unloaded(shard: &mut ShardContext<'_>) {
+        for mut group in std::mem::take(&mut shard.state.table).groups.into_values() {
+            shard.interrupt(&mut group.members, Code::NotCoordinator);
         }
     }
 
     /// Looks at the groups of which a member may be late.
-    fn alarm(turn: &mut Turn<'_>) {
-        let (now, limits) = (turn.now(), turn.limits());
-        while let Some((due_ms, id)) = turn.state.due.first().cloned() {
+    fn on_timer(shard: &mut ShardContext<'_>) {
+        let (now, limits) = (shard.now(), shard.limits());
+        while let Some((due_ms, id)) = shard.state.due.first().cloned() {
             if due_ms > now.steady_ms {
                 break;
             }
-            turn.state.due.remove(&(due_ms, id.clone()));
-            turn.state.due_of.remove(&id);
-            if turn.tick_consumers(&id)
-                || turn.tick_applications(&id)
-                || turn.tend_share(&id, ShareGroup::tick)
+            shard.state.due.remove(&(due_ms, id.clone()));
+            shard.state.due_of.remove(&id);
+            if shard.tick_consumers(&id)
+                || shard.tick_streams(&id)
+                || shard.update_share(&id, ShareGroup::tick)
             {
                 continue;
             }
-            if let Some(group) = turn.classic(&id) {
+            if let Some(group) = shard.classic(&id) {
                 let outcome = group.tick(now, &limits);
-                turn.deliver(&id, outcome);
-                turn.state.table.drop_unused(&id);
+                shard.deliver(&id, outcome);
+                shard.state.table.drop_unused(&id);
             }
         }
-        turn.expect_next();
+        shard.expect_next();
     }
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     pub(super) fn limits(&self) -> Limits {
         let options = &self.context.options;
         let delay_ms = options.group_initial_rebalance_delay.as_millis();
@@ -121,15 +121,15 @@ impl Turn<'_> {
     }
 
     /// The group, if it speaks the classic protocol.
-    pub(super) fn classic(&mut self, id: &StrBytes) -> Option<&mut Classic> {
+    pub(super) fn classic(&mut self, id: &StrBytes) -> Option<&mut ClassicGroup> {
         self.group(id)?.classic()
     }
 
     /// Starts the sessions of the members of a group that was just read from its records.
     pub(super) fn expect_members(&mut self, id: &StrBytes) {
         self.expect_consumers(id);
-        self.expect_applications(id);
-        self.tend_share(id, ShareGroup::expect_members);
+        self.expect_streams(id);
+        self.update_share(id, ShareGroup::expect_members);
     }
 
     /// The record of a group of the classic protocol as it is now. The caller appends it.
@@ -163,30 +163,31 @@ impl Turn<'_> {
         }
         let Some(change) = self.classic_to_store(id) else { return self.send(outcome) };
         let id = id.clone();
-        let settle = move |turn: &mut Turn<'_>, fate| {
-            let (now, limits) = (turn.now(), turn.limits());
-            if let Some(group) = turn.classic(&id).filter(|_| fate == Fate::Undone) {
+        let settle = move |shard: &mut ShardContext<'_>, outcome| {
+            let (now, limits) = (shard.now(), shard.limits());
+            if let Some(group) = shard.classic(&id).filter(|_| outcome == WriteOutcome::RolledBack)
+            {
                 let outcome = group.not_stored(now, &limits);
                 // The group is stored after the next rebalance. If it were stored at once, that could fail again and again.
-                turn.send(outcome);
-                turn.watch(&id);
+                shard.send(outcome);
+                shard.watch(&id);
             }
         };
-        self.store_or_postpone(&[change], settle, move |turn, stored| match stored {
-            Ok(()) => turn.send(outcome),
-            Err(code) => turn.send(answers::failed(outcome, code)),
+        self.store_or_postpone(&[change], settle, move |shard, stored| match stored {
+            Ok(()) => shard.send(outcome),
+            Err(code) => shard.send(responses::failed(outcome, code)),
         });
     }
 
     pub(super) fn send(&mut self, outcome: Outcome) {
         for (ticket, response) in outcome.joined {
             if let Some(answer) = self.state.waiting.remove(&ticket) {
-                answers::join(answer, response);
+                responses::join(answer, response);
             }
         }
         for (ticket, response) in outcome.synced {
             if let Some(answer) = self.state.waiting.remove(&ticket) {
-                answers::sync(answer, response);
+                responses::sync(answer, response);
             }
         }
     }
@@ -213,7 +214,7 @@ impl Turn<'_> {
     /// Sets the alarm to the time when the next member will be late.
     fn expect_next(&mut self) {
         if let Some(due_ms) = self.state.due.first().map(|(due_ms, _)| *due_ms) {
-            self.set_alarm(due_ms);
+            self.set_timer(due_ms);
         }
     }
 }

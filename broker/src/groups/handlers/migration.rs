@@ -3,11 +3,11 @@
 
 #![forbid(unsafe_code)]
 
-use super::Turn;
-use super::consumer::with_around;
+use super::ShardContext;
+use super::consumer::with_group_context;
 use crate::groups::Code;
-use crate::groups::classic::Classic;
-use crate::groups::consumer::{Around, ConsumerGroup, Refusal};
+use crate::groups::classic::ClassicGroup;
+use crate::groups::consumer::{ConsumerGroup, GroupContext, Refusal};
 use crate::groups::recorded::{Conversion, Recorded, to_log};
 use crate::groups::records::group_key;
 use crate::groups::table::Members;
@@ -15,12 +15,12 @@ use bytes::Bytes;
 use loglane_protocol::StrBytes;
 
 /// A group as both protocols know it.
-pub(in crate::groups) struct Moving {
+pub(in crate::groups) struct MigratingGroup {
     pub(in crate::groups) generation: i32,
-    pub(in crate::groups) members: Vec<(StrBytes, MovingMember)>,
+    pub(in crate::groups) members: Vec<(StrBytes, MigratingMember)>,
 }
 
-pub(in crate::groups) struct MovingMember {
+pub(in crate::groups) struct MigratingMember {
     pub(in crate::groups) instance: Option<StrBytes>,
     pub(in crate::groups) client_id: StrBytes,
     pub(in crate::groups) client_host: StrBytes,
@@ -32,7 +32,7 @@ pub(in crate::groups) struct MovingMember {
     pub(in crate::groups) assignment: Bytes,
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Moves a group to the consumer protocol, unless it has that. The caller stores the conversion.
     pub(in crate::groups) fn become_consumer(
         &mut self,
@@ -51,20 +51,21 @@ impl Turn<'_> {
         };
         let is_empty = group.is_empty();
         let Some(classic) = group.classic() else { return Err(refusal()) };
-        let moving = match is_empty {
+        let migrating = match is_empty {
             true => None,
             false if !may_upgrade => {
                 let why = "the group has members of the classic protocol, and group.consumer.migration.policy does not let it go over";
                 return Err(refused(why));
             }
             false if !classic.is_of_consumers() => return Err(refusal()),
-            false => Some(classic.moving()),
+            false => Some(classic.migrating()),
         };
-        let consumers = match moving {
+        let consumers = match migrating {
             None => ConsumerGroup::default(),
-            Some(moving) => {
-                let moved = |around: &Around<'_>| ConsumerGroup::from_moving(moving, around);
-                with_around(self.context, id, moved).ok_or_else(refusal)?
+            Some(migrating) => {
+                let moved =
+                    |context: &GroupContext<'_>| ConsumerGroup::from_migrating(migrating, context);
+                with_group_context(self.context, id, moved).ok_or_else(refusal)?
             }
         };
         let mut records = Vec::new();
@@ -80,17 +81,17 @@ impl Turn<'_> {
     /// Moves a group to the classic protocol, if no member speaks the consumer protocol.
     pub(in crate::groups) fn become_classic(&mut self, id: &StrBytes) {
         let may_downgrade = self.context.options.group_migration.downgrades();
-        let moving = self.with_consumers(id, |group, around| {
+        let migrating = self.with_consumers(id, |group, context| {
             (group.is_classic() && (may_downgrade || group.is_empty()))
-                .then(|| group.moving(around))
+                .then(|| group.migrating(context))
         });
-        let Some(moving) = moving.flatten() else { return };
-        if moving.members.is_empty() {
+        let Some(migrating) = migrating.flatten() else { return };
+        if migrating.members.is_empty() {
             return self.end_protocol(id);
         }
         tracing::info!(group = %id, "a group goes on with the classic protocol");
         let (now, limits) = (self.now(), self.limits());
-        let mut classic = Classic::from_moving(moving, now);
+        let mut classic = ClassicGroup::from_migrating(migrating, now);
         let record = (group_key(id.clone()), Some(classic.to_stored().write()));
         // No member waits for an answer yet.
         classic.begin_anew(now, &limits);

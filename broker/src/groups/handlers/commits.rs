@@ -2,16 +2,16 @@
 
 #![forbid(unsafe_code)]
 
-use super::Turn;
+use super::ShardContext;
 use crate::collections::HashMap;
-use crate::coordinator::{Change, Fate, coordinator_code, write_in_transaction};
+use crate::coordinator::{Change, WriteOutcome, coordinator_code, write_in_transaction};
 use crate::groups::Coordinator;
 use crate::groups::classic::Committer;
-use crate::groups::offsets::{Found, Placed};
+use crate::groups::offsets::{OffsetLookup, StoredOffset};
 use crate::groups::own;
 use crate::groups::records::{Committed, offset_key};
 use crate::groups::table::Members;
-use crate::groups::{Code, NotStored};
+use crate::groups::{AppendError, Code};
 use crate::leader::Leader;
 use loglane::{Offset, Uuid};
 use loglane_protocol::StrBytes;
@@ -30,16 +30,21 @@ pub(crate) struct Stale {
 
 impl Stale {
     /// Why nobody commits for a partition of a request, if it is one of these. Requests have either the names of topics or their ids.
-    pub(crate) fn code_of(&self, topic: &StrBytes, topic_id: &Uuid, number: i32) -> Option<Code> {
+    pub(crate) fn code_of(
+        &self,
+        topic: &StrBytes,
+        topic_id: &Uuid,
+        partition: i32,
+    ) -> Option<Code> {
         if self.codes.is_empty() {
             return None;
         }
         let topic = if topic_id.is_nil() { topic } else { self.names.get(topic_id)? };
-        self.codes.get(&(topic.clone(), number)).copied()
+        self.codes.get(&(topic.clone(), partition)).copied()
     }
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Checks whether a client may commit. For a client that is no member, the group need not exist.
     pub(crate) fn check_commit(&mut self, id: &StrBytes, by: &Committer<'_>) -> Result<(), Code> {
         let now = self.now();
@@ -64,17 +69,17 @@ impl Turn<'_> {
             return Stale::default();
         };
         let mut stale = Stale::default();
-        offsets.retain(|(name, number, _)| {
+        offsets.retain(|(name, partition, _)| {
             let topic_id = context.topics.by_name(name).map(|topic| topic.id).unwrap_or_default();
             let checked = match &group.members {
                 Members::Share(_) | Members::Classic(_) => Ok(()),
                 Members::Consumer(group) => {
-                    group.members.check_partition(by, || Some(topic_id), *number)
+                    group.members.check_partition(by, || Some(topic_id), *partition)
                 }
-                Members::Streams(group) => group.check_partition(by, name, *number),
+                Members::Streams(group) => group.check_partition(by, name, *partition),
             };
             if let Err(code) = checked {
-                stale.codes.insert((name.clone(), *number), code);
+                stale.codes.insert((name.clone(), *partition), code);
                 stale.names.insert(topic_id, name.clone());
             }
             checked.is_ok()
@@ -95,8 +100,10 @@ impl Turn<'_> {
         let id = own(id);
         let changes = changes(&id, &offsets);
         let group = self.state.table.groups.entry(id.clone()).or_default();
-        offsets.iter().for_each(|(topic, number, _)| group.offsets.begin(topic, *number));
-        let settle = move |turn: &mut Turn<'_>, fate| turn.end_commit(&id, offsets, fate, None);
+        offsets.iter().for_each(|(topic, partition, _)| group.offsets.begin(topic, *partition));
+        let settle = move |shard: &mut ShardContext<'_>, outcome| {
+            shard.end_commit(&id, offsets, outcome, None)
+        };
         self.store(&changes, settle, |_, stored| done(stored));
     }
 
@@ -105,17 +112,23 @@ impl Turn<'_> {
         &mut self,
         id: &StrBytes,
         offsets: Vec<NewOffset>,
-        fate: Fate,
+        outcome: WriteOutcome,
         producer: Option<i64>,
     ) {
         let now = self.now();
         let table = &mut self.state.table;
-        for (topic, number, offset) in offsets {
-            if let Fate::Committed(position) = fate {
-                table.put(id, &topic, number, Placed::new(position, offset, now), producer);
+        for (topic, partition, offset) in offsets {
+            if let WriteOutcome::Committed(position) = outcome {
+                table.put(
+                    id,
+                    &topic,
+                    partition,
+                    StoredOffset::new(position, offset, now),
+                    producer,
+                );
             }
             if let Some(group) = table.groups.get_mut(id) {
-                group.offsets.end(&topic, number);
+                group.offsets.end(&topic, partition);
             }
         }
         table.drop_unused(id);
@@ -125,9 +138,9 @@ impl Turn<'_> {
     pub(crate) fn prepare(&mut self, id: &StrBytes, offsets: Vec<NewOffset>) -> Prepared {
         let id = own(id);
         let group = self.state.table.groups.entry(id.clone()).or_default();
-        offsets.iter().for_each(|(topic, number, _)| group.offsets.begin(topic, *number));
+        offsets.iter().for_each(|(topic, partition, _)| group.offsets.begin(topic, *partition));
         let leader = self.leader().clone();
-        Prepared { coordinator: Arc::clone(self.part), leader, id, offsets }
+        Prepared { coordinator: Arc::clone(self.partition), leader, id, offsets }
     }
 
     /// What a group has committed for a partition. `is_stable` asks for an offset that no open transaction may
@@ -138,9 +151,9 @@ impl Turn<'_> {
         topic: &StrBytes,
         partition: i32,
         is_stable: bool,
-    ) -> Found<'_> {
+    ) -> OffsetLookup<'_> {
         let group = self.state.table.groups.get(id);
-        group.map_or(Found::Nothing, |group| group.offsets.get(topic, partition, is_stable))
+        group.map_or(OffsetLookup::Nothing, |group| group.offsets.get(topic, partition, is_stable))
     }
 
     /// All that a group has committed, by topics.
@@ -148,7 +161,7 @@ impl Turn<'_> {
         &self,
         id: &StrBytes,
         is_stable: bool,
-    ) -> Vec<(&StrBytes, Vec<(i32, Found<'_>)>)> {
+    ) -> Vec<(&StrBytes, Vec<(i32, OffsetLookup<'_>)>)> {
         let group = self.state.table.groups.get(id);
         group.into_iter().flat_map(|group| group.offsets.all(is_stable)).collect()
     }
@@ -167,9 +180,12 @@ impl Turn<'_> {
         let mut needed: Vec<_> = offsets.iter().map(|(topic, _)| topic.clone()).collect();
         needed.dedup();
         needed.retain(|topic| group.is_subscribed_to(topic));
-        offsets
-            .retain(|(topic, number)| !needed.contains(topic) && group.offsets.has(topic, *number));
-        self.bury(&own(id), offsets, false, move |stored| done(stored.map(|()| needed)));
+        offsets.retain(|(topic, partition)| {
+            !needed.contains(topic) && group.offsets.has(topic, *partition)
+        });
+        self.write_tombstones(&own(id), offsets, false, move |stored| {
+            done(stored.map(|()| needed))
+        });
     }
 }
 
@@ -200,23 +216,24 @@ impl Prepared {
 
     /// Drops the offsets, since the transaction does not take them.
     pub(crate) fn refuse(self, code: Code, done: impl FnOnce(Result<(), Code>) + Send + 'static) {
-        self.end(Err(NotStored::Failed(code)), done);
+        self.end(Err(AppendError::Failed(code)), done);
     }
 
     /// The group notes the offsets as soon as its own log has them. If it waited for other replicas, it could learn of the marker first.
     fn end(
         self,
-        stored: Result<(i64, Offset), NotStored>,
+        stored: Result<(i64, Offset), AppendError>,
         done: impl FnOnce(Result<(), Code>) + Send + 'static,
     ) {
         let Prepared { coordinator, id, offsets, leader } = self;
-        coordinator.run(move |turn| {
-            let turn = match turn {
-                Ok(turn) => turn,
+        coordinator.run(move |shard| {
+            let shard = match shard {
+                Ok(shard) => shard,
                 Err(code) => return done(Err(code)),
             };
-            let fate = stored.map_or(Fate::Undone, |(_, end)| Fate::Committed(end.0 - 1));
-            turn.end_commit(&id, offsets, fate, stored.ok().map(|(producer, _)| producer));
+            let outcome = stored
+                .map_or(WriteOutcome::RolledBack, |(_, end)| WriteOutcome::Committed(end.0 - 1));
+            shard.end_commit(&id, offsets, outcome, stored.ok().map(|(producer, _)| producer));
             match stored {
                 Ok((_, end)) => {
                     leader.commit(end, |committed| done(committed.map_err(coordinator_code)))
@@ -230,8 +247,8 @@ impl Prepared {
 fn changes(id: &StrBytes, offsets: &[NewOffset]) -> Vec<Change> {
     let offsets = offsets.iter();
     offsets
-        .map(|(topic, number, offset)| {
-            (offset_key(id.clone(), topic.clone(), *number), Some(offset.write()))
+        .map(|(topic, partition, offset)| {
+            (offset_key(id.clone(), topic.clone(), *partition), Some(offset.write()))
         })
         .collect()
 }

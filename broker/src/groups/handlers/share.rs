@@ -3,11 +3,11 @@
 
 #![forbid(unsafe_code)]
 
-use super::Turn;
-use crate::groups::share::{Around, Parts, ShareGroup};
+use super::ShardContext;
+use crate::groups::share::{Assignment, GroupContext, ShareGroup};
 use crate::groups::table::{Group, Members};
 use crate::groups::{Code, Refusal, own};
-use crate::shares::{Key, Order, Progress, States};
+use crate::shares::{Persister, PersisterApi, SharePartitionKey, ShareState};
 use crate::topics::Topic;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
@@ -19,19 +19,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What share coordinators have answered for each partition.
-type Answers = Vec<(Key, Result<Progress, Code>)>;
+type Answers = Vec<(SharePartitionKey, Result<ShareState, Code>)>;
 
 /// A group for tasks that go on in a later turn.
 #[derive(Clone)]
-struct Later {
+struct ShareGroupHandle {
     id: StrBytes,
     coordinator: Arc<crate::groups::Coordinator>,
-    states: Arc<States>,
+    persister: Arc<Persister>,
 }
 
-impl Later {
-    fn key(&self, topic: Uuid, number: i32) -> Key {
-        Key { group: self.id.clone(), topic, number }
+impl ShareGroupHandle {
+    fn key(&self, topic: Uuid, partition: i32) -> SharePartitionKey {
+        SharePartitionKey { group: self.id.clone(), topic, partition }
     }
 
     fn change<T: Send + 'static>(
@@ -39,8 +39,8 @@ impl Later {
         task: impl FnOnce(&mut ShareGroup) -> T + Send + 'static,
         done: impl FnOnce(Result<T, Refusal>) + Send + 'static,
     ) {
-        self.coordinator.run(move |turn| match turn {
-            Ok(turn) => turn.change_share(&self.id, |group, _| Ok(task(group)), done),
+        self.coordinator.run(move |shard| match shard {
+            Ok(shard) => shard.change_share(&self.id, |group, _| Ok(task(group)), done),
             Err(code) => done(Err(code.into())),
         });
     }
@@ -48,37 +48,41 @@ impl Later {
     /// Gives partitions a new state, and notes those that have one then. `known` are the answers for partitions that need none.
     fn initialize(
         self,
-        starts: Vec<(Key, i64)>,
+        starts: Vec<(SharePartitionKey, i64)>,
         state_epoch: i32,
         mut known: Answers,
         done: impl FnOnce(Result<Answers, Refusal>) + Send + 'static,
     ) {
         let all = starts
             .into_iter()
-            .map(|(key, start)| (key, Progress { state_epoch, start, ..Progress::default() }));
-        Arc::clone(&self.states).ask_all(Order::Initialize, all.collect(), move |answers| {
-            known.extend(answers);
-            let note = |group: &mut ShareGroup| {
-                known
-                    .iter()
-                    .filter(|(_, told)| told.is_ok())
-                    .for_each(|(key, _)| group.finish(&key.topic, key.number));
-                known
-            };
-            self.change(note, done);
-        });
+            .map(|(key, start)| (key, ShareState { state_epoch, start, ..ShareState::default() }));
+        Arc::clone(&self.persister).ask_all(
+            PersisterApi::Initialize,
+            all.collect(),
+            move |answers| {
+                known.extend(answers);
+                let note = |group: &mut ShareGroup| {
+                    known
+                        .iter()
+                        .filter(|(_, outcome)| outcome.is_ok())
+                        .for_each(|(key, _)| group.finish(&key.topic, key.partition));
+                    known
+                };
+                self.change(note, done);
+            },
+        );
     }
 
     /// Gives a state to the partitions that have none. One that has begun keeps its place, also if the group's own note of it was lost.
     fn initialize_new(self, due: Vec<(Uuid, i32, i64)>, state_epoch: i32) {
-        let mut starts: BTreeMap<Key, i64> = due
+        let mut starts: BTreeMap<SharePartitionKey, i64> = due
             .into_iter()
-            .map(|(topic, number, start)| (self.key(topic, number), start))
+            .map(|(topic, partition, start)| (self.key(topic, partition), start))
             .collect();
-        let all = starts.keys().map(|key| (key.clone(), Progress::default())).collect();
-        Arc::clone(&self.states).ask_all(Order::Summary, all, move |mut known| {
-            let new = known.extract_if(.., |(_, told)| {
-                told.as_ref().is_ok_and(|told| told.start < 0 && told.state_epoch <= 0)
+        let all = starts.keys().map(|key| (key.clone(), ShareState::default())).collect();
+        Arc::clone(&self.persister).ask_all(PersisterApi::Summary, all, move |mut known| {
+            let new = known.extract_if(.., |(_, outcome)| {
+                outcome.as_ref().is_ok_and(|outcome| outcome.start < 0 && outcome.state_epoch <= 0)
             });
             let new = new.filter_map(|(key, _)| starts.remove_entry(&key)).collect();
             self.initialize(new, state_epoch, known, drop);
@@ -93,9 +97,13 @@ fn must_be_empty(group: &ShareGroup) -> Result<(), Refusal> {
     })
 }
 
-impl Turn<'_> {
-    fn later(&self, id: &StrBytes, states: &Arc<States>) -> Later {
-        Later { id: own(id), coordinator: Arc::clone(self.part), states: Arc::clone(states) }
+impl ShardContext<'_> {
+    fn later(&self, id: &StrBytes, persister: &Arc<Persister>) -> ShareGroupHandle {
+        ShareGroupHandle {
+            id: own(id),
+            coordinator: Arc::clone(self.partition),
+            persister: Arc::clone(persister),
+        }
     }
 
     /// Tools print these messages, so they are Kafka's.
@@ -123,7 +131,7 @@ impl Turn<'_> {
     fn change_share<T: Send + 'static>(
         &mut self,
         id: &StrBytes,
-        task: impl FnOnce(&mut ShareGroup, &Around<'_>) -> Result<T, Refusal>,
+        task: impl FnOnce(&mut ShareGroup, &GroupContext<'_>) -> Result<T, Refusal>,
         done: impl FnOnce(Result<T, Refusal>) + Send + 'static,
     ) {
         let context = self.context;
@@ -131,9 +139,13 @@ impl Turn<'_> {
             context.group_settings.queue(&context.options, id),
             context.options.shares.members_max,
         );
-        let around =
-            Around { now_ms: self.now().steady_ms, rules, members_max, topics: &context.topics };
-        match self.share(id).and_then(|group| Ok((task(group, &around)?, group.take_changes()))) {
+        let context = GroupContext {
+            now_ms: self.now().steady_ms,
+            rules,
+            members_max,
+            topics: &context.topics,
+        };
+        match self.share(id).and_then(|group| Ok((task(group, &context)?, group.take_changes()))) {
             Ok((result, changes)) => self.store_changes(id, changes, |stored| {
                 done(stored.map(|()| result).map_err(Refusal::from))
             }),
@@ -142,15 +154,15 @@ impl Turn<'_> {
     }
 
     /// Runs a task that nobody waits for. False if the group is no share group.
-    pub(super) fn tend_share(
+    pub(super) fn update_share(
         &mut self,
         id: &StrBytes,
-        task: fn(&mut ShareGroup, &Around<'_>),
+        task: fn(&mut ShareGroup, &GroupContext<'_>),
     ) -> bool {
         let is_one = self.is_share_group(id);
         if is_one {
-            let task = |group: &mut ShareGroup, around: &Around<'_>| {
-                task(group, around);
+            let task = |group: &mut ShareGroup, context: &GroupContext<'_>| {
+                task(group, context);
                 Ok(())
             };
             self.change_share(id, task, drop);
@@ -158,27 +170,27 @@ impl Turn<'_> {
         is_one
     }
 
-    /// A member joins, leaves, or tells that it is there. `profile` has its client id and its host.
+    /// A member joins, leaves, or tells that it is there. `metadata` has its client id and its host.
     pub(crate) fn share_heartbeat(
         &mut self,
-        states: &Arc<States>,
+        persister: &Arc<Persister>,
         request: &ShareGroupHeartbeatRequest,
-        profile: ShareGroupMemberMetadataValue,
+        metadata: ShareGroupMemberMetadataValue,
         done: impl FnOnce(Result<ShareGroupHeartbeatResponse, Refusal>) + Send + 'static,
     ) {
-        let later = self.later(&request.group_id, states);
+        let later = self.later(&request.group_id, persister);
         if request.member_epoch == 0 {
             self.make_share(&later.id);
         }
-        let beat = |group: &mut ShareGroup, around: &Around<'_>| {
+        let heartbeat = |group: &mut ShareGroup, context: &GroupContext<'_>| {
             Ok((
-                group.heartbeat(request, profile, around)?,
-                group.take_due(around.now_ms),
+                group.heartbeat(request, metadata, context)?,
+                group.take_due(context.now_ms),
                 group.epoch(),
             ))
         };
-        self.change_share(&later.id.clone(), beat, |beaten| {
-            done(beaten.map(|(response, due, epoch)| {
+        self.change_share(&later.id.clone(), heartbeat, |result| {
+            done(result.map(|(response, due, epoch)| {
                 if !due.is_empty() {
                     later.initialize_new(due, epoch);
                 }
@@ -193,33 +205,33 @@ impl Turn<'_> {
     }
 
     /// The partitions for which a group has offsets.
-    pub(crate) fn share_partitions(&mut self, id: &StrBytes) -> Parts {
+    pub(crate) fn share_partitions(&mut self, id: &StrBytes) -> Assignment {
         self.share(id).map(|group| group.initialized().clone()).unwrap_or_default()
     }
 
     /// Has a group without members begin anew at these offsets. A missing group is made.
     pub(crate) fn reset_share(
         &mut self,
-        states: &Arc<States>,
+        persister: &Arc<Persister>,
         id: &StrBytes,
         starts: &[(Arc<Topic>, i32, i64)],
         done: impl FnOnce(Result<Answers, Refusal>) + Send + 'static,
     ) {
-        let later = self.later(id, states);
+        let later = self.later(id, persister);
         self.make_share(&later.id);
-        let begin = |group: &mut ShareGroup, around: &Around<'_>| {
+        let begin = |group: &mut ShareGroup, context: &GroupContext<'_>| {
             must_be_empty(group)?;
             starts
                 .iter()
-                .for_each(|(topic, number, _)| group.begin(topic.id, &topic.name, *number));
+                .for_each(|(topic, partition, _)| group.begin(topic.id, &topic.name, *partition));
             // No heartbeat asks for them meanwhile.
-            group.take_due(around.now_ms);
+            group.take_due(context.now_ms);
             group.next_epoch();
             Ok(group.epoch())
         };
         let starts = starts
             .iter()
-            .map(|(topic, number, start)| (later.key(topic.id, *number), *start))
+            .map(|(topic, partition, start)| (later.key(topic.id, *partition), *start))
             .collect();
         self.change_share(&later.id.clone(), begin, |begun| match begun {
             Ok(epoch) => later.initialize(starts, epoch, Vec::new(), done),
@@ -230,13 +242,13 @@ impl Turn<'_> {
     /// Deletes the offsets of a group without members in some topics. `done` gets a result for each topic that had offsets.
     pub(crate) fn delete_share_offsets(
         &mut self,
-        states: &Arc<States>,
+        persister: &Arc<Persister>,
         id: &StrBytes,
         is_meant: impl Fn(&Uuid, &str) -> bool,
         done: impl FnOnce(Result<BTreeMap<Uuid, Result<(), Code>>, Refusal>) + Send + 'static,
     ) {
-        let (later, topics) = (self.later(id, states), Arc::clone(&self.context.topics));
-        let begin = |group: &mut ShareGroup, _: &Around<'_>| {
+        let (later, topics) = (self.later(id, persister), Arc::clone(&self.context.topics));
+        let begin = |group: &mut ShareGroup, _: &GroupContext<'_>| {
             must_be_empty(group).map(|()| group.begin_deleting(is_meant))
         };
         self.change_share(&later.id.clone(), begin, move |begun| {
@@ -247,15 +259,16 @@ impl Turn<'_> {
             let places = ids
                 .iter()
                 .filter_map(|id| topics.by_id(id))
-                .flat_map(|topic| (0..topic.count()).map(move |number| (topic.id, number)));
-            let all =
-                places.map(|(id, number)| (later.key(id, number), Progress::default())).collect();
-            Arc::clone(&later.states).ask_all(Order::Delete, all, move |answers| {
+                .flat_map(|topic| (0..topic.count()).map(move |partition| (topic.id, partition)));
+            let all = places
+                .map(|(id, partition)| (later.key(id, partition), ShareState::default()))
+                .collect();
+            Arc::clone(&later.persister).ask_all(PersisterApi::Delete, all, move |answers| {
                 let mut results: BTreeMap<_, _> = ids.into_iter().map(|id| (id, Ok(()))).collect();
                 results.extend(
                     answers
                         .into_iter()
-                        .filter_map(|(key, told)| Some((key.topic, Err(told.err()?)))),
+                        .filter_map(|(key, outcome)| Some((key.topic, Err(outcome.err()?)))),
                 );
                 let note = |group: &mut ShareGroup| {
                     results
@@ -272,21 +285,21 @@ impl Turn<'_> {
     /// Deletes a share group without members, after its offsets.
     pub(crate) fn delete_share(
         &mut self,
-        states: &Arc<States>,
+        persister: &Arc<Persister>,
         id: &StrBytes,
         done: impl FnOnce(Result<(), Code>) + Send + 'static,
     ) {
-        let later = self.later(id, states);
+        let later = self.later(id, persister);
         self.delete_share_offsets(
-            states,
+            persister,
             id,
             |_, _| true,
             move |deleted| {
                 let deleted: Result<(), Code> = deleted
                     .map_err(|refusal| refusal.code)
                     .and_then(|all| all.into_values().collect());
-                later.coordinator.run(move |turn| match deleted.and(turn) {
-                    Ok(turn) => turn.delete(&later.id, done),
+                later.coordinator.run(move |shard| match deleted.and(shard) {
+                    Ok(shard) => shard.delete(&later.id, done),
                     Err(code) => done(Err(code)),
                 });
             },

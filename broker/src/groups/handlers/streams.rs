@@ -2,14 +2,14 @@
 
 #![forbid(unsafe_code)]
 
-use super::Turn;
+use super::ShardContext;
 use super::consumer::topic_in;
 use crate::context::Context;
 use crate::groups::Code;
 use crate::groups::consumer::Refusal;
 use crate::groups::own;
 use crate::groups::recorded::{Conversion, to_log};
-use crate::groups::streams::{Around, Beat, Beaten, StreamsGroup};
+use crate::groups::streams::{GroupContext, Heartbeat, HeartbeatResult, StreamsGroup};
 use crate::groups::table::{Group, Members};
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::create_topics_request::CreatableTopic;
@@ -25,8 +25,12 @@ fn missing(id: &StrBytes) -> Refusal {
 }
 
 /// Calls `task` with what such a group needs to know of the broker.
-fn with_around<T>(context: &Context, id: &str, task: impl FnOnce(&Around<'_>) -> T) -> T {
-    task(&Around {
+fn with_group_context<T>(
+    context: &Context,
+    id: &str,
+    task: impl FnOnce(&GroupContext<'_>) -> T,
+) -> T {
+    task(&GroupContext {
         now: context.now(),
         rules: context.group_settings.streams(&context.options, id),
         topics_version: context.topics.version(),
@@ -34,7 +38,7 @@ fn with_around<T>(context: &Context, id: &str, task: impl FnOnce(&Around<'_>) ->
     })
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// A member joins, leaves, or tells that it is there. `done` gets the answer when everything that the answer tells is on disk, and the
     /// topics that the broker has to make for the application.
     pub(crate) fn streams_heartbeat(
@@ -47,22 +51,22 @@ impl Turn<'_> {
         + 'static,
     ) {
         let id = own(&request.group_id);
-        let beat = Beat {
+        let heartbeat = Heartbeat {
             request,
             client_id: own(client_id),
             // Kafka's tools show this, and Java writes addresses so.
             client_host: StrBytes::from_string(format!("/{client_host}")),
         };
         let mut conversion = None;
-        let beaten = match request.member_epoch {
-            epoch if LEAVES.contains(&epoch) => self.application_leaves(&id, request),
-            0 => self.application_joins(&id, &beat, &mut conversion),
+        let result = match request.member_epoch {
+            epoch if LEAVES.contains(&epoch) => self.streams_leave(&id, request),
+            0 => self.streams_join(&id, &heartbeat, &mut conversion),
             _ => self
-                .with_application(&id, |group, around| group.heartbeat(&beat, around))
+                .with_streams(&id, |group, context| group.heartbeat(&heartbeat, context))
                 .unwrap_or_else(|| Err(missing(&id))),
         };
-        let Beaten { response, changes, missing } = match beaten {
-            Ok(beaten) => beaten,
+        let HeartbeatResult { response, changes, missing } = match result {
+            Ok(result) => result,
             Err(refusal) => return done(Err(refusal)),
         };
         self.store_conversion(&id, conversion, to_log(&id, &changes), move |stored| {
@@ -75,13 +79,13 @@ impl Turn<'_> {
 
     /// Adds a member. The first one makes the group, unless there is a group of another protocol with members. The caller stores the
     /// `conversion` then.
-    fn application_joins(
+    fn streams_join(
         &mut self,
         id: &StrBytes,
-        beat: &Beat<'_>,
+        heartbeat: &Heartbeat<'_>,
         conversion: &mut Option<Conversion>,
-    ) -> Result<Beaten, Refusal> {
-        let joined = self.with_application(id, |group, around| group.heartbeat(beat, around));
+    ) -> Result<HeartbeatResult, Refusal> {
+        let joined = self.with_streams(id, |group, context| group.heartbeat(heartbeat, context));
         if let Some(joined) = joined {
             return joined;
         }
@@ -90,51 +94,52 @@ impl Turn<'_> {
             return Err(Refusal { code: Code::GroupIdNotFound, message });
         }
         let mut streams = Box::<StreamsGroup>::default();
-        let beaten = with_around(self.context, id, |around| streams.heartbeat(beat, around))?;
+        let result =
+            with_group_context(self.context, id, |context| streams.heartbeat(heartbeat, context))?;
         *conversion = Some(self.convert(id, Members::Streams(streams)));
-        Ok(beaten)
+        Ok(result)
     }
 
-    fn application_leaves(
+    fn streams_leave(
         &mut self,
         id: &StrBytes,
         request: &StreamsGroupHeartbeatRequest,
-    ) -> Result<Beaten, Refusal> {
-        let left = self.with_application(id, |group, _| group.leave(request));
+    ) -> Result<HeartbeatResult, Refusal> {
+        let left = self.with_streams(id, |group, _| group.leave(request));
         let changes = left.unwrap_or_else(|| Err(missing(id)))?;
         let response = StreamsGroupHeartbeatResponse::default()
             .with_member_id(own(&request.member_id))
             .with_member_epoch(request.member_epoch);
-        Ok(Beaten { response, changes, missing: Vec::new() })
+        Ok(HeartbeatResult { response, changes, missing: Vec::new() })
     }
 
     /// Runs a task on a group, if it is one of Kafka Streams.
-    fn with_application<T>(
+    fn with_streams<T>(
         &mut self,
         id: &StrBytes,
-        task: impl FnOnce(&mut StreamsGroup, &Around<'_>) -> T,
+        task: impl FnOnce(&mut StreamsGroup, &GroupContext<'_>) -> T,
     ) -> Option<T> {
         let context = self.context;
         let group = self.group(id)?.streams()?;
-        Some(with_around(context, id, |around| task(group, around)))
+        Some(with_group_context(context, id, |context| task(group, context)))
     }
 
     /// Whether threads of an application are in the group.
-    pub(in crate::groups) fn has_applications(&mut self, id: &StrBytes) -> bool {
+    pub(in crate::groups) fn has_streams_members(&mut self, id: &StrBytes) -> bool {
         let group = self.group(id).and_then(Group::streams);
         group.is_some_and(|group| !group.is_empty())
     }
 
     /// Ends a group of Kafka Streams without members, since a member of another protocol joins. The offsets stay.
-    pub(in crate::groups) fn end_application(&mut self, id: &StrBytes) {
+    pub(in crate::groups) fn end_streams(&mut self, id: &StrBytes) {
         if self.group(id).and_then(Group::streams).is_some_and(|group| group.is_empty()) {
             self.end_protocol(id);
         }
     }
 
     /// Removes members that are late. False if the group speaks another protocol.
-    pub(in crate::groups) fn tick_applications(&mut self, id: &StrBytes) -> bool {
-        let ticked = self.with_application(id, StreamsGroup::tick);
+    pub(in crate::groups) fn tick_streams(&mut self, id: &StrBytes) -> bool {
+        let ticked = self.with_streams(id, StreamsGroup::tick);
         let is_one = ticked.is_some();
         if let Some(changes) = ticked {
             self.store_changes(id, changes, drop);
@@ -143,12 +148,12 @@ impl Turn<'_> {
     }
 
     /// Waits for the members of a group that was just loaded.
-    pub(in crate::groups) fn expect_applications(&mut self, id: &StrBytes) {
-        self.with_application(id, StreamsGroup::expect_members);
+    pub(in crate::groups) fn expect_streams(&mut self, id: &StrBytes) {
+        self.with_streams(id, StreamsGroup::expect_members);
     }
 
     /// Describes a group of Kafka Streams. `None` if there is no such group.
-    pub(crate) fn describe_application(&mut self, id: &StrBytes) -> Option<DescribedGroup> {
+    pub(crate) fn describe_streams(&mut self, id: &StrBytes) -> Option<DescribedGroup> {
         Some(self.group(id)?.streams()?.describe(id))
     }
 }

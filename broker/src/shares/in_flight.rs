@@ -13,7 +13,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::progress::{ACCEPTED, ARCHIVED, ARCHIVING, AVAILABLE, Progress, Stretch, merged};
+use super::state::{ACCEPTED, ARCHIVED, ARCHIVING, AVAILABLE, ShareState, StateBatch, merged};
 use crate::configs::QueueRules;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -32,10 +32,10 @@ pub(crate) const RENEW: i8 = 4;
 /// A response passes over at most this many records of other workers, since it has their bytes too.
 const PASSED_MAX: i64 = 64;
 /// At most this many runs lie before the records in flight, since each snapshot of the coordinator has them all.
-const RUNS_BEHIND_MAX: usize = 4_000;
+const BATCHES_BEHIND_MAX: usize = 4_000;
 
 /// What a worker says of records in a row: one verdict for all of them, or one for each.
-pub(crate) struct Verdicts {
+pub(crate) struct AcknowledgementBatch {
     pub(crate) first: i64,
     pub(crate) last: i64,
     pub(crate) kinds: Vec<i8>,
@@ -60,19 +60,19 @@ pub(super) struct Archiving {
 #[derive(Default)]
 pub(crate) struct Counts {
     locked: AtomicU64,
-    given_again: AtomicU64,
-    put_aside: AtomicU64,
+    redelivered: AtomicU64,
+    archived: AtomicU64,
 }
 
 impl Counts {
     pub(super) fn read(&self) -> [u64; 3] {
-        [&self.locked, &self.given_again, &self.put_aside].map(|count| count.load(Relaxed))
+        [&self.locked, &self.redelivered, &self.archived].map(|count| count.load(Relaxed))
     }
 }
 
 /// Records in a row that have the same fate so far.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Run {
+struct InFlightBatch {
     end: i64,
     /// It stays `AVAILABLE` under a lock.
     state: i8,
@@ -86,7 +86,7 @@ struct Run {
     reason: Option<Reason>,
 }
 
-impl Run {
+impl InFlightBatch {
     fn is_free(&self) -> bool {
         self.state == AVAILABLE && self.lock.is_none()
     }
@@ -95,8 +95,8 @@ impl Run {
         self.state == ACCEPTED || self.state == ARCHIVED
     }
 
-    fn stored(&self, first_offset: i64) -> Stretch {
-        Stretch {
+    fn stored(&self, first_offset: i64) -> StateBatch {
+        StateBatch {
             first_offset,
             last_offset: self.end - 1,
             delivery_state: self.state,
@@ -105,43 +105,52 @@ impl Run {
     }
 }
 
-pub(super) struct Window {
+pub(super) struct InFlightRecords {
     start: i64,
     end: i64,
     /// The log has no records below this offset.
     log_start: i64,
     /// By their first offsets.
-    runs: BTreeMap<i64, Run>,
+    batches: BTreeMap<i64, InFlightBatch>,
     /// What the coordinator has not heard yet. An empty list means that only the start has moved.
-    changes: Option<Vec<Stretch>>,
+    changes: Option<Vec<StateBatch>>,
     counts: Arc<Counts>,
 }
 
-impl Window {
+impl InFlightRecords {
     /// Goes on from what the coordinator has stored. `start` takes the place of its start.
-    pub(super) fn new(stored: &Progress, start: i64, counts: Arc<Counts>) -> Window {
+    pub(super) fn new(stored: &ShareState, start: i64, counts: Arc<Counts>) -> InFlightRecords {
         let changes = (start != stored.start).then(Vec::new);
-        let mut window =
-            Window { start, end: start, log_start: 0, runs: BTreeMap::new(), changes, counts };
-        for one in merged(stored.stretches.iter(), start) {
+        let mut in_flight = InFlightRecords {
+            start,
+            end: start,
+            log_start: 0,
+            batches: BTreeMap::new(),
+            changes,
+            counts,
+        };
+        for one in merged(stored.state_batches.iter(), start) {
             let state =
                 Some(one.delivery_state).filter(|state| (ACCEPTED..=ARCHIVED).contains(state));
-            for (_, run) in window.runs_of(one.first_offset..one.last_offset + 1) {
-                (run.state, run.count) = (state.unwrap_or(AVAILABLE), one.delivery_count);
+            for (_, batch) in in_flight.batches_of(one.first_offset..one.last_offset + 1) {
+                (batch.state, batch.count) = (state.unwrap_or(AVAILABLE), one.delivery_count);
             }
         }
-        window.advance();
-        window
+        in_flight.advance();
+        in_flight
     }
 
     /// The runs that cover exactly these offsets, as far as they are not below the start.
-    fn runs_of(&mut self, offsets: Range<i64>) -> impl Iterator<Item = (i64, &mut Run)> {
+    fn batches_of(
+        &mut self,
+        offsets: Range<i64>,
+    ) -> impl Iterator<Item = (i64, &mut InFlightBatch)> {
         let from = offsets.start.max(self.start);
         let to = offsets.end.max(from);
         if to > self.end {
-            self.runs.insert(
+            self.batches.insert(
                 self.end,
-                Run {
+                InFlightBatch {
                     end: to,
                     state: AVAILABLE,
                     count: 0,
@@ -153,29 +162,31 @@ impl Window {
             self.end = to;
         }
         for at in [from, to] {
-            if let Some((_, run)) =
-                self.runs.range_mut(..at).next_back().filter(|(_, run)| run.end > at)
+            if let Some((_, batch)) =
+                self.batches.range_mut(..at).next_back().filter(|(_, batch)| batch.end > at)
             {
-                let rest = run.clone();
-                run.end = at;
-                self.runs.insert(at, rest);
+                let rest = batch.clone();
+                batch.end = at;
+                self.batches.insert(at, rest);
             }
         }
-        self.runs.range_mut(from..to).map(|(first, run)| (*first, run))
+        self.batches.range_mut(from..to).map(|(first, batch)| (*first, batch))
     }
 
     fn advance(&mut self) {
-        while let Some(first) = self.runs.first_entry().filter(|first| first.get().is_done()) {
+        while let Some(first) = self.batches.first_entry().filter(|first| first.get().is_done()) {
             self.start = first.remove().end;
         }
     }
 
     /// How many records from `end` on may be given now.
     fn room(&self, rules: &QueueRules) -> i64 {
-        let mut runs = self.runs.iter().take(RUNS_BEHIND_MAX);
-        let from = match runs.find(|(_, run)| run.state == AVAILABLE && run.end > self.log_start) {
+        let mut batches = self.batches.iter().take(BATCHES_BEHIND_MAX);
+        let from = match batches
+            .find(|(_, batch)| batch.state == AVAILABLE && batch.end > self.log_start)
+        {
             Some((first, _)) => *first,
-            None if self.runs.len() < RUNS_BEHIND_MAX => self.end,
+            None if self.batches.len() < BATCHES_BEHIND_MAX => self.end,
             None => return 0,
         };
         rules.locks_max - (self.end - from)
@@ -183,7 +194,7 @@ impl Window {
 
     /// The first offset that a worker could get. `None` while the window is full.
     pub(super) fn next(&self, rules: &QueueRules) -> Option<i64> {
-        let free = self.runs.iter().find(|(_, run)| run.is_free()).map(|(first, _)| *first);
+        let free = self.batches.iter().find(|(_, batch)| batch.is_free()).map(|(first, _)| *first);
         free.or_else(|| (self.room(rules) > 0).then_some(self.end))
     }
 
@@ -195,20 +206,20 @@ impl Window {
         let from = self.next(rules)?;
         let often = ((rules.deliveries_max + 1) / 2).max(2);
         let (mut to, mut passed) = (from, 0);
-        for (first, run) in self.runs.range(from..) {
-            let length = run.end - first;
-            if run.is_free() && run.count >= often {
-                let portion = if run.count >= rules.deliveries_max - 1 {
+        for (first, batch) in self.batches.range(from..) {
+            let length = batch.end - first;
+            if batch.is_free() && batch.count >= often {
+                let portion = if batch.count >= rules.deliveries_max - 1 {
                     1
                 } else {
-                    length.min(run.together >> (run.count - often + 1).min(32))
+                    length.min(batch.together >> (batch.count - often + 1).min(32))
                 };
                 return Some((
                     from..if to == from { from + portion.clamp(1, wanted) } else { to },
                     false,
                 ));
             }
-            match run.is_free() {
+            match batch.is_free() {
                 true => (to, wanted) = (first + length.min(wanted), wanted - length),
                 false => passed += length,
             }
@@ -224,34 +235,40 @@ impl Window {
     pub(super) fn lock(
         &mut self,
         offsets: Range<i64>,
-        worker: &StrBytes,
+        member_id: &StrBytes,
         until_ms: i64,
     ) -> Vec<AcquiredRecords> {
         let counts = Arc::clone(&self.counts);
-        let locked = self.runs_of(offsets).filter(|(_, run)| run.is_free()).map(|(first, run)| {
-            let length = run.end.abs_diff(first);
-            counts.locked.fetch_add(length, Relaxed);
-            counts.given_again.fetch_add(if run.count > 0 { length } else { 0 }, Relaxed);
-            (run.count, run.lock) = (run.count.saturating_add(1), Some((worker.clone(), until_ms)));
-            AcquiredRecords {
-                first_offset: first,
-                last_offset: run.end - 1,
-                delivery_count: run.count,
-            }
-        });
+        let locked =
+            self.batches_of(offsets).filter(|(_, batch)| batch.is_free()).map(|(first, batch)| {
+                let length = batch.end.abs_diff(first);
+                counts.locked.fetch_add(length, Relaxed);
+                counts.redelivered.fetch_add(if batch.count > 0 { length } else { 0 }, Relaxed);
+                (batch.count, batch.lock) =
+                    (batch.count.saturating_add(1), Some((member_id.clone(), until_ms)));
+                AcquiredRecords {
+                    first_offset: first,
+                    last_offset: batch.end - 1,
+                    delivery_count: batch.count,
+                }
+            });
         locked.collect()
     }
 
     /// Ends the locks among these offsets for which `next` gives a new state.
-    fn settle(&mut self, offsets: Range<i64>, mut next: impl FnMut(i64, &mut Run) -> Option<i8>) {
+    fn settle(
+        &mut self,
+        offsets: Range<i64>,
+        mut next: impl FnMut(i64, &mut InFlightBatch) -> Option<i8>,
+    ) {
         let (counts, mut changes) = (Arc::clone(&self.counts), self.changes.take());
-        for (first, run) in self.runs_of(offsets) {
-            let Some(state) = next(first, run) else { continue };
-            run.state = state;
-            if run.lock.take().is_some() {
-                counts.locked.fetch_sub(run.end.abs_diff(first), Relaxed);
+        for (first, batch) in self.batches_of(offsets) {
+            let Some(state) = next(first, batch) else { continue };
+            batch.state = state;
+            if batch.lock.take().is_some() {
+                counts.locked.fetch_sub(batch.end.abs_diff(first), Relaxed);
             }
-            changes.get_or_insert_default().push(run.stored(first));
+            changes.get_or_insert_default().push(batch.stored(first));
         }
         self.changes = changes;
         self.advance();
@@ -260,7 +277,7 @@ impl Window {
     /// Passes over offsets that have nothing for workers: aborted records, and what retention or compaction has removed.
     pub(super) fn skip(&mut self, offsets: Range<i64>) {
         if !offsets.is_empty() {
-            self.settle(offsets, |_, run| run.is_free().then_some(ARCHIVED));
+            self.settle(offsets, |_, batch| batch.is_free().then_some(ARCHIVED));
         }
     }
 
@@ -273,14 +290,14 @@ impl Window {
     /// Takes all verdicts of a worker, or none of them.
     pub(super) fn acknowledge(
         &mut self,
-        worker: &StrBytes,
-        all: &[Verdicts],
+        member_id: &StrBytes,
+        all: &[AcknowledgementBatch],
         now_ms: i64,
         rules: &QueueRules,
     ) -> Result<(), Code> {
         // The last offset of the verdicts before, and whether they leave it locked.
         let (mut before, mut is_renewed) = (0, true);
-        for Verdicts { first, last, kinds } in all {
+        for AcknowledgementBatch { first, last, kinds } in all {
             let is_known = |kind: &i8| (GAP..=RENEW).contains(kind);
             let is_whole = || kinds.len() == 1 || kinds.len() as u64 == last.abs_diff(*first) + 1;
             if *first < before || last < first || !is_whole() || !kinds.iter().all(is_known) {
@@ -290,9 +307,10 @@ impl Window {
             let is_settled = *first == before && !is_renewed && *first >= self.start;
             (before, is_renewed) = (*last, kinds.last() == Some(&RENEW));
             // Records below the start are done, so a verdict that comes twice does no harm.
-            let mut runs = self.runs.range(..=last).rev().take_while(|(_, run)| run.end > *first);
-            let is_own =
-                runs.all(|(_, run)| run.lock.as_ref().is_some_and(|(holder, _)| holder == worker));
+            let mut batches =
+                self.batches.range(..=last).rev().take_while(|(_, batch)| batch.end > *first);
+            let is_own = batches
+                .all(|(_, batch)| batch.lock.as_ref().is_some_and(|(owner, _)| owner == member_id));
             if *last >= self.end
                 || !is_own
                 || is_settled
@@ -302,16 +320,16 @@ impl Window {
             }
         }
         let counts = Arc::clone(&self.counts);
-        for Verdicts { first, last, kinds } in all {
+        for AcknowledgementBatch { first, last, kinds } in all {
             let mut from = *first;
             for same in kinds.chunk_by(|a, b| a == b) {
                 let to = if kinds.len() == 1 { last + 1 } else { from + same.len() as i64 };
-                self.settle(from..to, |first, run| match *same.first()? {
+                self.settle(from..to, |first, batch| match *same.first()? {
                     RENEW => {
-                        run.lock = Some((worker.clone(), now_ms + rules.lock_ms));
+                        batch.lock = Some((member_id.clone(), now_ms + rules.lock_ms));
                         None
                     }
-                    kind => Some(state_after(kind, first, run, rules, &counts)),
+                    kind => Some(state_after(kind, first, batch, rules, &counts)),
                 });
                 from = to;
             }
@@ -326,90 +344,104 @@ impl Window {
         rules: &QueueRules,
     ) {
         let counts = Arc::clone(&self.counts);
-        self.settle(self.start..self.end, |first, run| {
-            let (worker, until_ms) = run.lock.as_ref()?;
-            has_ended(worker, *until_ms).then(|| state_after(RELEASE, first, run, rules, &counts))
+        self.settle(self.start..self.end, |first, batch| {
+            let (member_id, until_ms) = batch.lock.as_ref()?;
+            has_ended(member_id, *until_ms)
+                .then(|| state_after(RELEASE, first, batch, rules, &counts))
         });
     }
 
     /// When the next lock is over.
     pub(super) fn next_due_ms(&self) -> Option<i64> {
-        self.runs.values().filter_map(|run| Some(run.lock.as_ref()?.1)).min()
+        self.batches.values().filter_map(|batch| Some(batch.lock.as_ref()?.1)).min()
     }
 
     /// The first records that wait for their copy to the topic of dead letters.
     pub(super) fn to_copy(&self) -> Option<Archiving> {
-        let (first, run) = self.runs.iter().find(|(_, run)| run.state == ARCHIVING)?;
-        Some(Archiving { offsets: *first..run.end, delivery_count: run.count, reason: run.reason })
+        let (first, batch) = self.batches.iter().find(|(_, batch)| batch.state == ARCHIVING)?;
+        Some(Archiving {
+            offsets: *first..batch.end,
+            delivery_count: batch.count,
+            reason: batch.reason,
+        })
     }
 
     pub(super) fn copied(&mut self, offsets: Range<i64>) {
-        self.settle(offsets, |_, run| {
-            run.reason = None;
-            (run.state == ARCHIVING).then_some(ARCHIVED)
+        self.settle(offsets, |_, batch| {
+            batch.reason = None;
+            (batch.state == ARCHIVING).then_some(ARCHIVED)
         });
     }
 
     /// Joins the runs that have the same fate, as far as workers have finished all of them.
-    fn join_runs(&mut self) {
-        let in_flight = self.runs.iter().find(|(_, run)| run.state == AVAILABLE);
+    fn join_batches(&mut self) {
+        let in_flight = self.batches.iter().find(|(_, batch)| batch.state == AVAILABLE);
         let to = in_flight.map_or(self.end, |(first, _)| *first);
-        let mut joined: Vec<(i64, Run)> = Vec::new();
-        for (first, run) in self.runs.extract_if(..to, |_, _| true) {
-            let fate = |run: &Run| (run.state, run.count, run.reason);
+        let mut joined: Vec<(i64, InFlightBatch)> = Vec::new();
+        for (first, batch) in self.batches.extract_if(..to, |_, _| true) {
+            let state_of = |batch: &InFlightBatch| (batch.state, batch.count, batch.reason);
             match joined.last_mut() {
-                Some((_, last)) if fate(last) == fate(&run) => last.end = run.end,
-                _ => joined.push((first, run)),
+                Some((_, last)) if state_of(last) == state_of(&batch) => last.end = batch.end,
+                _ => joined.push((first, batch)),
             }
         }
-        self.runs.extend(joined);
+        self.batches.extend(joined);
     }
 
     /// What has changed since the last call, for the coordinator.
-    pub(super) fn take_changes(&mut self) -> Option<Progress> {
-        let stretches = self.changes.take()?;
-        self.join_runs();
+    pub(super) fn take_changes(&mut self) -> Option<ShareState> {
+        let state_batches = self.changes.take()?;
+        self.join_batches();
         let complete: i64 = self
-            .runs
+            .batches
             .iter()
-            .filter(|(_, run)| run.is_done())
-            .map(|(first, run)| run.end - first)
+            .filter(|(_, batch)| batch.is_done())
+            .map(|(first, batch)| batch.end - first)
             .sum();
-        Some(Progress {
+        Some(ShareState {
             start: self.start,
             complete: i32::try_from(complete).unwrap_or(i32::MAX),
-            stretches,
-            ..Progress::default()
+            state_batches,
+            ..ShareState::default()
         })
     }
 
     /// Takes changes back that have not reached the coordinator. They go out again with the next ones.
-    pub(super) fn keep_changes(&mut self, unstored: &[Stretch]) {
+    pub(super) fn keep_changes(&mut self, unstored: &[StateBatch]) {
         self.changes = Some(merged(self.changes.iter().flatten().chain(unstored), self.start));
     }
 }
 
-fn state_after(verdict: i8, first: i64, run: &mut Run, rules: &QueueRules, counts: &Counts) -> i8 {
-    match verdict {
+fn state_after(
+    acknowledgement: i8,
+    first: i64,
+    batch: &mut InFlightBatch,
+    rules: &QueueRules,
+    counts: &Counts,
+) -> i8 {
+    match acknowledgement {
         ACCEPT => ACCEPTED,
-        RELEASE if run.count < rules.deliveries_max => AVAILABLE,
+        RELEASE if batch.count < rules.deliveries_max => AVAILABLE,
         RELEASE | REJECT => {
-            counts.put_aside.fetch_add(run.end.abs_diff(first), Relaxed);
-            let reason =
-                if verdict == REJECT { Reason::Rejected } else { Reason::TooManyDeliveries };
-            run.reason = rules.dead_letters.is_some().then_some(reason);
-            if run.reason.is_some() { ARCHIVING } else { ARCHIVED }
+            counts.archived.fetch_add(batch.end.abs_diff(first), Relaxed);
+            let reason = if acknowledgement == REJECT {
+                Reason::Rejected
+            } else {
+                Reason::TooManyDeliveries
+            };
+            batch.reason = rules.dead_letters.is_some().then_some(reason);
+            if batch.reason.is_some() { ARCHIVING } else { ARCHIVED }
         }
         _ => ARCHIVED,
     }
 }
 
-impl Drop for Window {
+impl Drop for InFlightRecords {
     fn drop(&mut self) {
-        let locked = self.runs.iter().filter(|(_, run)| run.lock.is_some());
+        let locked = self.batches.iter().filter(|(_, batch)| batch.lock.is_some());
         self.counts
             .locked
-            .fetch_sub(locked.map(|(first, run)| run.end.abs_diff(*first)).sum(), Relaxed);
+            .fetch_sub(locked.map(|(first, batch)| batch.end.abs_diff(*first)).sum(), Relaxed);
     }
 }
 
@@ -418,72 +450,76 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    fn verdicts(first: i64, last: i64, kinds: &[i8]) -> Verdicts {
-        Verdicts { first, last, kinds: kinds.to_vec() }
+    fn verdicts(first: i64, last: i64, kinds: &[i8]) -> AcknowledgementBatch {
+        AcknowledgementBatch { first, last, kinds: kinds.to_vec() }
     }
 
-    fn new() -> (Window, QueueRules, [StrBytes; 2]) {
+    fn new() -> (InFlightRecords, QueueRules, [StrBytes; 2]) {
         let rules = QueueRules { locks_max: 100, ..QueueRules::default() };
-        (Window::new(&Progress::default(), 0, Arc::default()), rules, ["a".into(), "b".into()])
+        (
+            InFlightRecords::new(&ShareState::default(), 0, Arc::default()),
+            rules,
+            ["a".into(), "b".into()],
+        )
     }
 
     #[test]
     fn a_worker_judges_only_its_own_records_and_a_refusal_changes_nothing() {
-        let (mut window, rules, [a, b]) = new();
-        window.lock(0..50, &a, 10);
-        window.lock(0..100, &b, 10);
-        assert_eq!(window.next(&rules), None, "the window is full");
+        let (mut in_flight, rules, [a, b]) = new();
+        in_flight.lock(0..50, &a, 10);
+        in_flight.lock(0..100, &b, 10);
+        assert_eq!(in_flight.next(&rules), None, "the window is full");
         let both = [verdicts(0, 9, &[ACCEPT]), verdicts(49, 50, &[ACCEPT])];
-        assert_eq!(window.acknowledge(&a, &both, 0, &rules), Err(Code::InvalidRecordState));
+        assert_eq!(in_flight.acknowledge(&a, &both, 0, &rules), Err(Code::InvalidRecordState));
         assert_eq!(
-            window.acknowledge(&a, &[verdicts(0, 2, &[ACCEPT; 2])], 0, &rules),
+            in_flight.acknowledge(&a, &[verdicts(0, 2, &[ACCEPT; 2])], 0, &rules),
             Err(Code::InvalidRequest)
         );
-        assert_eq!(window.counts.read(), [100, 0, 0]);
-        window.acknowledge(&a, &[verdicts(0, 2, &[ACCEPT, REJECT, RENEW])], 5, &rules).unwrap();
-        window.release(|_, until_ms| until_ms <= 10, &rules);
+        assert_eq!(in_flight.counts.read(), [100, 0, 0]);
+        in_flight.acknowledge(&a, &[verdicts(0, 2, &[ACCEPT, REJECT, RENEW])], 5, &rules).unwrap();
+        in_flight.release(|_, until_ms| until_ms <= 10, &rules);
         assert_eq!(
-            (window.start, window.next(&rules), window.counts.read()),
+            (in_flight.start, in_flight.next(&rules), in_flight.counts.read()),
             (2, Some(3), [1, 0, 1])
         );
     }
 
     #[test]
     fn a_record_that_kills_its_workers_is_put_aside_alone() {
-        let (mut window, rules, [a, _]) = new();
-        while window.start < 40 {
-            let (offsets, _) = window.offer(40, &rules).unwrap();
-            let locked = window.lock(offsets.clone(), &a, 0);
+        let (mut in_flight, rules, [a, _]) = new();
+        while in_flight.start < 40 {
+            let (offsets, _) = in_flight.offer(40, &rules).unwrap();
+            let locked = in_flight.lock(offsets.clone(), &a, 0);
             let all: Vec<_> = locked
                 .iter()
                 .map(|one| verdicts(one.first_offset, one.last_offset, &[ACCEPT]))
                 .collect();
             match offsets.contains(&17) {
-                true => window.release(|_, _| true, &rules),
-                false => window.acknowledge(&a, &all, 0, &rules).unwrap(),
+                true => in_flight.release(|_, _| true, &rules),
+                false => in_flight.acknowledge(&a, &all, 0, &rules).unwrap(),
             }
         }
-        assert_eq!(window.counts.read()[2], 1);
+        assert_eq!(in_flight.counts.read()[2], 1);
     }
 
     #[test]
     fn workers_pass_waiting_dead_letters_until_the_state_would_be_too_large() {
-        let (mut window, mut rules, [a, _]) = new();
+        let (mut in_flight, mut rules, [a, _]) = new();
         rules.dead_letters = Some("dlq.t".to_owned());
         // One record of 200 is rejected.
         let rejecting = [[REJECT].as_slice(), &[ACCEPT; 99]].concat();
-        while let Some((offsets, _)) = window.offer(100, &rules) {
+        while let Some((offsets, _)) = in_flight.offer(100, &rules) {
             let (first, last) = (offsets.start, offsets.end - 1);
-            window.lock(offsets, &a, 0);
+            in_flight.lock(offsets, &a, 0);
             let kinds = if first % 200 == 0 { rejecting.as_slice() } else { &[ACCEPT] };
-            window.acknowledge(&a, &[verdicts(first, last, kinds)], 0, &rules).unwrap();
-            if first % 10_000 == 0 || window.runs.len() >= RUNS_BEHIND_MAX {
-                window.take_changes();
+            in_flight.acknowledge(&a, &[verdicts(first, last, kinds)], 0, &rules).unwrap();
+            if first % 10_000 == 0 || in_flight.batches.len() >= BATCHES_BEHIND_MAX {
+                in_flight.take_changes();
             }
         }
-        assert_eq!((window.start, window.end), (0, 399_900));
-        window.copied(0..1);
-        assert_eq!((window.start, window.next(&rules)), (200, Some(399_900)));
+        assert_eq!((in_flight.start, in_flight.end), (0, 399_900));
+        in_flight.copied(0..1);
+        assert_eq!((in_flight.start, in_flight.next(&rules)), (200, Some(399_900)));
     }
 
     #[test]
@@ -493,41 +529,42 @@ mod tests {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
                 (seed >> 33).cast_signed() % end
             };
-            let (mut window, mut rules, workers) = new();
+            let (mut in_flight, mut rules, workers) = new();
             rules.deliveries_max = 1_000;
             let (mut stored, mut held, mut accepted) =
-                (Progress::default(), BTreeMap::new(), BTreeSet::new());
+                (ShareState::default(), BTreeMap::new(), BTreeSet::new());
             for _ in 0..500 {
-                let worker = &workers[usize::from(below(2) == 0)];
-                if let Some((offsets, _)) = window.offer(1 + below(20), &rules) {
-                    for offset in window
-                        .lock(offsets, worker, 0)
+                let member_id = &workers[usize::from(below(2) == 0)];
+                if let Some((offsets, _)) = in_flight.offer(1 + below(20), &rules) {
+                    for offset in in_flight
+                        .lock(offsets, member_id, 0)
                         .iter()
                         .flat_map(|one| one.first_offset..=one.last_offset)
                     {
                         assert!(
-                            held.insert(offset, worker).is_none() && !accepted.contains(&offset),
+                            held.insert(offset, member_id).is_none() && !accepted.contains(&offset),
                             "{offset}"
                         );
                     }
                 }
-                for (offset, worker) in
+                for (offset, member_id) in
                     held.extract_if(.., |_, _| below(3) == 0).collect::<Vec<_>>()
                 {
                     let kind = if below(4) == 0 { RELEASE } else { ACCEPT };
-                    window
-                        .acknowledge(worker, &[verdicts(offset, offset, &[kind])], 0, &rules)
+                    in_flight
+                        .acknowledge(member_id, &[verdicts(offset, offset, &[kind])], 0, &rules)
                         .unwrap();
                     accepted.extend(Some(offset).filter(|_| kind == ACCEPT));
                 }
-                window.take_changes().iter().for_each(|change| stored.add(change));
+                in_flight.take_changes().iter().for_each(|change| stored.add(change));
                 if below(30) == 0 {
-                    window = Window::new(&stored, stored.start, Arc::default());
+                    in_flight = InFlightRecords::new(&stored, stored.start, Arc::default());
                     held.clear();
                 }
             }
             assert!(
-                window.start > 1_000 && (0..window.start).all(|offset| accepted.contains(&offset))
+                in_flight.start > 1_000
+                    && (0..in_flight.start).all(|offset| accepted.contains(&offset))
             );
         }
     }

@@ -1,15 +1,15 @@
 //! One partition of one share group, at the broker that leads it.
 //!
-//! Each call changes the window under a lock, and then [`Queue::go_on`] starts what is due, without the lock. One write at a time is on its way to
+//! Each call changes the window under a lock, and then [`SharePartition::poll`] starts what is due, without the lock. One write at a time is on its way to
 //! the coordinator. The verdicts that come meanwhile share the next one.
 
 #![forbid(unsafe_code)]
 
 use super::Shares;
-use super::letters::Letters;
-use super::progress::{Key, Order, Progress};
-use super::taking::{Supply, Taken, Wish, end_of, find, measure};
-use super::window::{Verdicts, Window};
+use super::acquire::{AcquireLimits, Acquired, Availability, end_of, find, measure};
+use super::in_flight::{AcknowledgementBatch, InFlightRecords};
+use super::letters::DeadLetters;
+use super::state::{PersisterApi, SharePartitionKey, ShareState};
 use crate::configs::{QueueRules, QueueStart};
 use crate::context::Context;
 use crate::error::code_of;
@@ -25,7 +25,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// A queue with locks or with waiting workers looks at the clock and at its leader at least this often.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A request that waits for records of some queues.
 pub(crate) trait Waiter: Send + Sync {
@@ -33,52 +33,64 @@ pub(crate) trait Waiter: Send + Sync {
     fn wake(&self) -> bool;
 }
 
-type Then = Box<dyn FnOnce(Result<(), Code>) + Send>;
+type Callback = Box<dyn FnOnce(Result<(), Code>) + Send>;
 
 /// Only an open queue keeps the partition's log, so a session keeps no file of a deleted topic.
-pub(crate) struct Queue {
-    pub(super) key: Key,
+pub(crate) struct SharePartition {
+    pub(super) key: SharePartitionKey,
     topic: TopicName,
     shares: Arc<Shares>,
-    inner: Mutex<Inner>,
+    inner: Mutex<SharePartitionState>,
 }
 
-struct Inner {
+struct SharePartitionState {
     /// `None` while it is loaded. After an error a new queue takes its place.
-    open: Result<Option<Open>, Code>,
+    open: Result<Option<Loaded>, Code>,
     waiters: VecDeque<Weak<dyn Waiter>>,
     /// These wait for the next write.
-    unstored: Vec<Then>,
+    unstored: Vec<Callback>,
 }
 
-struct Open {
+struct Loaded {
     leader: Leader,
     state_epoch: i32,
-    window: Window,
+    in_flight: InFlightRecords,
     is_writing: bool,
-    copying: Copying,
+    dead_letters: DeadLetterState,
     is_watching: bool,
-    has_alarm: bool,
+    has_timer: bool,
 }
 
 /// What the dead letters of a queue do.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Copying {
+enum DeadLetterState {
     Idle,
     UnderWay,
     /// The last attempt has failed, and the next one is not due yet.
     Paused,
 }
 
-impl Queue {
-    pub(super) fn new(shares: &Arc<Shares>, key: Key, topic: &Topic) -> Arc<Queue> {
-        let inner =
-            Mutex::new(Inner { open: Ok(None), waiters: VecDeque::new(), unstored: Vec::new() });
-        Arc::new(Queue { key, topic: topic.name.clone(), shares: Arc::clone(shares), inner })
+impl SharePartition {
+    pub(super) fn new(
+        shares: &Arc<Shares>,
+        key: SharePartitionKey,
+        topic: &Topic,
+    ) -> Arc<SharePartition> {
+        let inner = Mutex::new(SharePartitionState {
+            open: Ok(None),
+            waiters: VecDeque::new(),
+            unstored: Vec::new(),
+        });
+        Arc::new(SharePartition {
+            key,
+            topic: topic.name.clone(),
+            shares: Arc::clone(shares),
+            inner,
+        })
     }
 
     fn context(&self) -> &Arc<Context> {
-        &self.shares.states.context
+        &self.shares.persister.context
     }
 
     fn rules(&self) -> QueueRules {
@@ -90,30 +102,30 @@ impl Queue {
     }
 
     /// Asks the coordinator how far the group has got.
-    pub(super) fn load(self: &Arc<Queue>, topic: &Arc<Topic>) {
+    pub(super) fn load(self: &Arc<SharePartition>, topic: &Arc<Topic>) {
         let this = Arc::clone(self);
-        self.context().with_leader(topic, self.key.number, move |leader| {
+        self.context().with_leader(topic, self.key.partition, move |leader| {
             let Ok(leader) = leader.inspect_err(|code| this.fail(*code)) else { return };
-            let given = Progress { leader_epoch: leader.epoch(), ..Progress::default() };
-            Arc::clone(&this.shares.states).ask(
+            let given = ShareState { leader_epoch: leader.epoch(), ..ShareState::default() };
+            Arc::clone(&this.shares.persister).ask(
                 this.key.clone(),
-                Order::Read,
+                PersisterApi::Read,
                 given,
                 move |stored| {
                     Arc::clone(&this.context().disk).run(move || {
                         let open = stored.and_then(|stored| this.open(leader, &stored));
                         // The topic may have been deleted meanwhile.
                         if let loading @ Ok(None) = &mut this.inner.lock().open {
-                            *loading = open.map(Some).map_err(for_workers);
+                            *loading = open.map(Some).map_err(for_consumers);
                         }
-                        this.go_on();
+                        this.poll();
                     });
                 },
             );
         });
     }
 
-    fn open(&self, leader: Leader, stored: &Progress) -> Result<Open, Code> {
+    fn open(&self, leader: Leader, stored: &ShareState) -> Result<Loaded, Code> {
         let (log, rules) = (leader.log(), self.rules());
         let start = match rules.start {
             _ if stored.start >= 0 => stored.start,
@@ -128,53 +140,60 @@ impl Queue {
                 found.map_err(|error| code_of(&error))?.map_or(end, |found| found.offset.0)
             }
         };
-        let window =
-            Window::new(stored, start, self.shares.counts_of(&self.key.group, &self.topic));
-        Ok(Open {
+        let in_flight = InFlightRecords::new(
+            stored,
+            start,
+            self.shares.counts_of(&self.key.group, &self.topic),
+        );
+        Ok(Loaded {
             leader,
             state_epoch: stored.state_epoch,
-            window,
+            in_flight,
             is_writing: false,
-            copying: Copying::Idle,
+            dead_letters: DeadLetterState::Idle,
             is_watching: false,
-            has_alarm: false,
+            has_timer: false,
         })
     }
 
     /// Ends the queue. The next request of a worker loads a new one.
-    pub(super) fn fail(self: &Arc<Queue>, code: Code) {
-        self.inner.lock().open = Err(for_workers(code));
-        self.go_on();
+    pub(super) fn fail(self: &Arc<SharePartition>, code: Code) {
+        self.inner.lock().open = Err(for_consumers(code));
+        self.poll();
     }
 
     /// Changes the queue if it is open, and starts what is due then.
-    fn change(self: &Arc<Queue>, change: impl FnOnce(&mut Open)) {
+    fn change(self: &Arc<SharePartition>, change: impl FnOnce(&mut Loaded)) {
         if let Ok(Some(open)) = self.inner.lock().open() {
             change(open);
         }
-        self.go_on();
+        self.poll();
     }
 
-    /// Locks records for a worker. The caller calls [`Queue::go_on`] or [`Queue::wait`] afterwards.
-    pub(crate) fn take(&self, worker: &StrBytes, mut wish: Wish) -> Result<Taken, Code> {
+    /// Locks records for a worker. The caller calls [`SharePartition::poll`] or [`SharePartition::wait`] afterwards.
+    pub(crate) fn acquire(
+        &self,
+        member_id: &StrBytes,
+        mut limits: AcquireLimits,
+    ) -> Result<Acquired, Code> {
         let (rules, mut inner) = (self.rules(), self.inner.lock());
-        let Some(open) = inner.open()? else { return Ok(Taken::Nothing) };
+        let Some(open) = inner.open()? else { return Ok(Acquired::Nothing) };
         let log = open.leader.log().clone();
-        open.window.follow_log_start(log.log_start_offset().0);
+        open.in_flight.follow_log_start(log.log_start_offset().0);
         let offer = open
-            .window
-            .offer(wish.records, &rules)
+            .in_flight
+            .offer(limits.records, &rules)
             .filter(|(offsets, _)| offsets.start < end_of(&log, &rules));
-        let Some((offsets, may_round)) = offer else { return Ok(Taken::Nothing) };
-        wish.is_strict |= !may_round;
+        let Some((offsets, may_round)) = offer else { return Ok(Acquired::Nothing) };
+        limits.is_strict |= !may_round;
         // Event loops take the lock, so a thread that waits for the disk lets go of it.
-        let held = (!wish.may_wait).then_some(inner);
-        let found = match find(&log, offsets, wish, rules.isolation) {
+        let held = (!limits.may_wait).then_some(inner);
+        let found = match find(&log, offsets, limits, rules.isolation) {
             Ok(Some(found)) => found,
-            Ok(None) => return Ok(Taken::OnDisk),
+            Ok(None) => return Ok(Acquired::OnDisk),
             // Retention or a truncation has just taken them.
             Err(Error::OffsetOutOfRange { .. } | Error::Truncated { .. }) => {
-                return Ok(Taken::Nothing);
+                return Ok(Acquired::Nothing);
             }
             Err(error) => return Err(code_of(&error)),
         };
@@ -182,74 +201,79 @@ impl Queue {
         let mut inner = held.unwrap_or_else(|| self.inner.lock());
         Ok(inner
             .open()?
-            .map_or(Taken::Nothing, |open| found.lock(&mut open.window, worker, until_ms)))
+            .map_or(Acquired::Nothing, |open| found.lock(&mut open.in_flight, member_id, until_ms)))
     }
 
     /// Tells how much a worker would find, without locking records for it.
-    pub(crate) fn supply(&self, bytes_min: u64) -> Result<Supply, Code> {
+    pub(crate) fn availability(&self, bytes_min: u64) -> Result<Availability, Code> {
         let (rules, mut inner) = (self.rules(), self.inner.lock());
-        let Some(open) = inner.open()? else { return Ok(Supply::Nothing) };
+        let Some(open) = inner.open()? else { return Ok(Availability::Nothing) };
         let log = open.leader.log().clone();
-        open.window.follow_log_start(log.log_start_offset().0);
-        let next = open.window.next(&rules);
+        open.in_flight.follow_log_start(log.log_start_offset().0);
+        let next = open.in_flight.next(&rules);
         drop(inner);
-        Ok(next.map_or(Supply::Nothing, |next| measure(log, next, bytes_min, &rules)))
+        Ok(next.map_or(Availability::Nothing, |next| measure(log, next, bytes_min, &rules)))
     }
 
     /// Wakes a request when there may be records for it. Requests have their turns in the order in which they came.
-    pub(crate) fn wait(self: &Arc<Queue>, waiter: Weak<dyn Waiter>) {
+    pub(crate) fn wait(self: &Arc<SharePartition>, waiter: Weak<dyn Waiter>) {
         let mut inner = self.inner.lock();
         if inner.waiters.len() == inner.waiters.capacity() {
             inner.waiters.retain(|waiter| waiter.strong_count() > 0);
         }
         inner.waiters.push_back(waiter);
         drop(inner);
-        self.go_on();
+        self.poll();
     }
 
-    /// Calls `then` when the queue is loaded, and the coordinator has committed its changes so far.
-    pub(super) fn when_open(self: &Arc<Queue>, then: Then) {
-        self.inner.lock().unstored.push(then);
-        self.go_on();
+    /// Calls `callback` when the queue is loaded, and the coordinator has committed its changes so far.
+    pub(super) fn when_open(self: &Arc<SharePartition>, callback: Callback) {
+        self.inner.lock().unstored.push(callback);
+        self.poll();
     }
 
-    /// Takes the verdicts of a worker. `then` runs when the coordinator has committed them.
-    pub(crate) fn acknowledge(self: &Arc<Queue>, worker: &StrBytes, all: &[Verdicts], then: Then) {
+    /// Takes the verdicts of a worker. `callback` runs when the coordinator has committed them.
+    pub(crate) fn acknowledge(
+        self: &Arc<SharePartition>,
+        member_id: &StrBytes,
+        all: &[AcknowledgementBatch],
+        callback: Callback,
+    ) {
         if all.is_empty() {
-            return self.when_open(then);
+            return self.when_open(callback);
         }
         let (rules, now_ms, mut inner) =
             (self.rules(), self.context().now().steady_ms, self.inner.lock());
         let open = inner.open().and_then(|open| open.ok_or(Code::InvalidRecordState));
         if let Err(code) =
-            open.and_then(|open| open.window.acknowledge(worker, all, now_ms, &rules))
+            open.and_then(|open| open.in_flight.acknowledge(member_id, all, now_ms, &rules))
         {
             drop(inner);
-            return then(Err(code));
+            return callback(Err(code));
         }
-        inner.unstored.push(then);
+        inner.unstored.push(callback);
         drop(inner);
-        self.go_on();
+        self.poll();
     }
 
     /// Releases the records of a worker that has left.
-    pub(super) fn release(self: &Arc<Queue>, worker: &StrBytes) {
-        self.change(|open| open.window.release(|holder, _| holder == worker, &self.rules()));
+    pub(super) fn release(self: &Arc<SharePartition>, member_id: &StrBytes) {
+        self.change(|open| open.in_flight.release(|owner, _| owner == member_id, &self.rules()));
     }
 
     /// Starts what is due after a change.
-    pub(crate) fn go_on(self: &Arc<Queue>) {
+    pub(crate) fn poll(self: &Arc<SharePartition>) {
         self.write();
-        self.set_alarm();
+        self.set_timer();
         self.wake();
     }
 
-    fn write(self: &Arc<Queue>) {
+    fn write(self: &Arc<SharePartition>) {
         let mut inner = self.inner.lock();
         let change = match inner.open() {
             Ok(Some(open)) if !open.is_writing => {
                 let (state_epoch, leader_epoch) = (open.state_epoch, open.leader.epoch());
-                let change = open.window.take_changes().map(|change| Progress {
+                let change = open.in_flight.take_changes().map(|change| ShareState {
                     state_epoch,
                     leader_epoch,
                     ..change
@@ -263,39 +287,43 @@ impl Queue {
         };
         let waiting = std::mem::take(&mut inner.unstored);
         drop(inner);
-        let answer = move |with: Result<(), Code>| waiting.into_iter().for_each(|then| then(with));
+        let answer =
+            move |with: Result<(), Code>| waiting.into_iter().for_each(|callback| callback(with));
         let Ok(Some(change)) = change else { return answer(change.map(drop)) };
-        let (this, sent) = (Arc::clone(self), change.stretches.clone());
-        self.shares.states.ask(self.key.clone(), Order::Write, change, move |stored| {
+        let (this, sent) = (Arc::clone(self), change.state_batches.clone());
+        self.shares.persister.ask(self.key.clone(), PersisterApi::Write, change, move |stored| {
             match stored {
-                Err(code) if !this.shares.states.may_pass(code, &this.key) => this.fail(code),
+                Err(code) if !this.shares.persister.is_retriable(code, &this.key) => {
+                    this.fail(code)
+                }
                 _ => this.change(|open| {
                     open.is_writing = false;
                     if stored.is_err() {
-                        open.window.keep_changes(&sent);
+                        open.in_flight.keep_changes(&sent);
                     }
                 }),
             }
-            answer(stored.map(drop).map_err(for_workers));
+            answer(stored.map(drop).map_err(for_consumers));
         });
     }
 
     /// Has another thread write the dead letters of the first records that wait for them.
-    fn copy(self: &Arc<Queue>, open: &mut Open) {
-        if open.copying != Copying::Idle {
+    fn copy(self: &Arc<SharePartition>, open: &mut Loaded) {
+        if open.dead_letters != DeadLetterState::Idle {
             return;
         }
-        let Some(records) = open.window.to_copy() else { return };
-        open.copying = Copying::UnderWay;
+        let Some(records) = open.in_flight.to_copy() else { return };
+        open.dead_letters = DeadLetterState::UnderWay;
         let (this, offsets) = (Arc::clone(self), records.offsets.clone());
         let letters =
-            Letters::new(self.key.clone(), open.leader.log().clone(), records, &self.rules());
+            DeadLetters::new(self.key.clone(), open.leader.log().clone(), records, &self.rules());
         self.context().disk.run(move || {
             Arc::clone(&this.shares).send_letters(this.key.clone(), letters, move |end| {
                 let has_failed = end < offsets.end;
                 this.change(|open| {
-                    open.copying = if has_failed { Copying::Paused } else { Copying::Idle };
-                    open.window.copied(offsets.start..end);
+                    open.dead_letters =
+                        if has_failed { DeadLetterState::Paused } else { DeadLetterState::Idle };
+                    open.in_flight.copied(offsets.start..end);
                 });
                 if has_failed {
                     this.shares.retry_letters(this.key.clone());
@@ -305,35 +333,35 @@ impl Queue {
     }
 
     /// Tries the dead letters again after a failure.
-    pub(super) fn resume_letters(self: &Arc<Queue>) {
+    pub(super) fn resume_letters(self: &Arc<SharePartition>) {
         self.change(|open| {
-            if open.copying == Copying::Paused {
-                open.copying = Copying::Idle;
+            if open.dead_letters == DeadLetterState::Paused {
+                open.dead_letters = DeadLetterState::Idle;
             }
         });
     }
 
-    fn set_alarm(self: &Arc<Queue>) {
+    fn set_timer(self: &Arc<SharePartition>) {
         let mut inner = self.inner.lock();
-        let Ok(Some(open @ Open { has_alarm: false, .. })) = &mut inner.open else { return };
-        let Some(due_ms) = open.window.next_due_ms() else { return };
-        open.has_alarm = true;
+        let Ok(Some(open @ Loaded { has_timer: false, .. })) = &mut inner.open else { return };
+        let Some(due_ms) = open.in_flight.next_due_ms() else { return };
+        open.has_timer = true;
         let delay = Duration::from_millis(
             u64::try_from(due_ms - self.context().now().steady_ms).unwrap_or(0),
         );
         let this = Arc::downgrade(self);
-        self.context().timers.run_in(delay.min(LOOK_EVERY), move || {
+        self.context().timers.run_in(delay.min(POLL_INTERVAL), move || {
             let Some(this) = this.upgrade() else { return };
             let now_ms = this.context().now().steady_ms;
             this.change(|open| {
-                open.has_alarm = false;
-                open.window.release(|_, until_ms| until_ms <= now_ms, &this.rules());
+                open.has_timer = false;
+                open.in_flight.release(|_, until_ms| until_ms <= now_ms, &this.rules());
             });
         });
     }
 
     /// Wakes one request if there is something for it; that one wakes the next. Otherwise the queue watches the log for all of them.
-    fn wake(self: &Arc<Queue>) {
+    fn wake(self: &Arc<SharePartition>) {
         loop {
             let mut inner = self.inner.lock();
             if inner.waiters.is_empty() {
@@ -342,7 +370,7 @@ impl Queue {
             if let Ok(open) = inner.open() {
                 let rules = self.rules();
                 let Some((next, open)) =
-                    open.and_then(|open| Some((open.window.next(&rules)?, open)))
+                    open.and_then(|open| Some((open.in_flight.next(&rules)?, open)))
                 else {
                     return;
                 };
@@ -365,9 +393,13 @@ impl Queue {
         }
     }
 
-    fn watch(self: &Arc<Queue>, interest: (loglane::Partition, Offset), rules: &QueueRules) {
+    fn watch(
+        self: &Arc<SharePartition>,
+        interest: (loglane::Partition, Offset),
+        rules: &QueueRules,
+    ) {
         let (this, timers) = (Arc::downgrade(self), Arc::clone(&self.context().timers));
-        match self.context().engine.long_poll(&[interest], 1, LOOK_EVERY, rules.isolation) {
+        match self.context().engine.long_poll(&[interest], 1, POLL_INTERVAL, rules.isolation) {
             // The engine may answer at once, and the next watch must not begin within this one.
             Ok(woken) => woken.on_ready(move |woken| {
                 timers.run(move || match (this.upgrade(), woken) {
@@ -385,8 +417,8 @@ impl Queue {
     }
 }
 
-impl Inner {
-    fn open(&mut self) -> Result<Option<&mut Open>, Code> {
+impl SharePartitionState {
+    fn open(&mut self) -> Result<Option<&mut Loaded>, Code> {
         if matches!(&self.open, Ok(Some(open)) if !open.leader.is_current()) {
             self.open = Err(Code::NotLeaderOrFollower);
         }
@@ -395,7 +427,7 @@ impl Inner {
 }
 
 /// Workers know no codes of coordinators. After these two they ask for metadata, and try again.
-fn for_workers(code: Code) -> Code {
+fn for_consumers(code: Code) -> Code {
     match code {
         Code::UnknownTopicOrPartition | Code::InvalidRequest => Code::UnknownTopicOrPartition,
         _ => Code::NotLeaderOrFollower,

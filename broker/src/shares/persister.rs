@@ -1,0 +1,168 @@
+//! Brings orders to the share coordinator of a partition, which may be this broker or another one.
+
+#![forbid(unsafe_code)]
+
+use super::Shares;
+use super::coordinator::ShareCoordinatorShard;
+use super::state::{PersisterApi, SharePartitionKey, ShareState};
+use super::wire::{Callback, PersisterRequest};
+use crate::cluster::Couriers;
+use crate::context::Context;
+use crate::coordinator::{
+    CoordinatorPartition, InternalTopic, coordinator_of, find_partition, load_all,
+};
+use crate::gather::Gather;
+use crate::internal::SHARE_GROUPS;
+use crate::topics::Topic;
+use loglane_protocol::ResponseError as Code;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// An order that reaches no coordinator is repeated after this time, and this often. Together that outlasts the election after a kill.
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
+const ATTEMPTS_MAX: u32 = 75;
+
+pub(crate) struct Persister {
+    pub(super) context: Arc<Context>,
+    topic: InternalTopic<ShareCoordinatorShard>,
+    couriers: Option<Couriers<PersisterRequest>>,
+    shares: Weak<Shares>,
+}
+
+impl Persister {
+    pub(super) fn new(context: &Arc<Context>, shares: Weak<Shares>) -> Arc<Persister> {
+        let couriers = context.member.as_ref().map(|member| member.couriers());
+        Arc::new(Persister {
+            context: Arc::clone(context),
+            topic: InternalTopic::new(SHARE_GROUPS),
+            couriers,
+            shares,
+        })
+    }
+
+    /// Returns the topic of the coordinator, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
+    pub(crate) fn make_topic(&self) -> Result<Arc<Topic>, Code> {
+        self.topic.make(&self.context.topics, &self.context.options)
+    }
+
+    /// Loads the partitions that this broker coordinates.
+    pub(crate) fn load(&self) {
+        load_all(self.topic.partitions(&self.context, &()));
+    }
+
+    /// Fails the orders that wait, since the broker stops.
+    pub(crate) fn stop(&self) {
+        self.couriers.iter().for_each(Couriers::end);
+        self.topic.partitions(&self.context, &()).iter().for_each(CoordinatorPartition::stop);
+    }
+
+    /// Has this broker carry an order out, if it is the coordinator.
+    pub(crate) fn here(
+        &self,
+        key: SharePartitionKey,
+        api: PersisterApi,
+        given: ShareState,
+        callback: Callback,
+    ) {
+        let callback = self.ending_partition(&key, api, callback);
+        match find_partition(&self.topic.partitions(&self.context, &()), &key.text()) {
+            Some(partition) => partition.run(move |shard| match shard {
+                Ok(shard) => shard.execute(&key, api, &given, callback),
+                Err(code) => callback(Err(code)),
+            }),
+            None => callback(Err(Code::CoordinatorNotAvailable)),
+        }
+    }
+
+    /// Lets an order that replaces the state of a partition end its queue at this broker. A leader elsewhere is fenced at its next write.
+    fn ending_partition(
+        &self,
+        key: &SharePartitionKey,
+        api: PersisterApi,
+        callback: Callback,
+    ) -> Callback {
+        if !matches!(api, PersisterApi::Initialize | PersisterApi::Delete) {
+            return callback;
+        }
+        let (shares, key) = (self.shares.clone(), key.clone());
+        Box::new(move |outcome| {
+            if let Some(shares) = shares.upgrade().filter(|_| outcome.is_ok()) {
+                shares.end_partition(&key);
+            }
+            callback(outcome);
+        })
+    }
+
+    /// Has the coordinator carry an order out, wherever it is.
+    pub(crate) fn ask(
+        self: &Arc<Persister>,
+        key: SharePartitionKey,
+        api: PersisterApi,
+        given: ShareState,
+        callback: impl FnOnce(Result<ShareState, Code>) + Send + 'static,
+    ) {
+        self.send_with_retries(
+            PersisterRequest { key, api, given, callback: Box::new(callback) },
+            ATTEMPTS_MAX,
+        );
+    }
+
+    /// Gives the same order for several partitions. `callback` gets the answers in the same order.
+    pub(crate) fn ask_all(
+        self: &Arc<Persister>,
+        api: PersisterApi,
+        all: Vec<(SharePartitionKey, ShareState)>,
+        callback: impl FnOnce(Vec<(SharePartitionKey, Result<ShareState, Code>)>) + Send + 'static,
+    ) {
+        let gather = Gather::new(all.len(), callback);
+        for (place, (key, given)) in all.into_iter().enumerate() {
+            let gather = Arc::clone(&gather);
+            self.ask(key.clone(), api, given, move |outcome| gather.set(place, (key, outcome)));
+        }
+    }
+
+    fn send_with_retries(self: &Arc<Persister>, queued: PersisterRequest, attempts: u32) {
+        let (this, key, api, given) =
+            (Arc::clone(self), queued.key.clone(), queued.api, queued.given.clone());
+        let callback = Box::new(move |outcome: Result<ShareState, Code>| match outcome {
+            Err(code) if attempts > 1 && this.is_retriable(code, &queued.key) => {
+                Arc::clone(&this.context.timers)
+                    .run_in(RETRY_BACKOFF, move || this.send_with_retries(queued, attempts - 1));
+            }
+            outcome => (queued.callback)(outcome),
+        });
+        self.send(PersisterRequest { key, api, given, callback });
+    }
+
+    /// Whether the same order may succeed later.
+    pub(super) fn is_retriable(&self, code: Code, key: &SharePartitionKey) -> bool {
+        match code {
+            Code::NotCoordinator
+            | Code::CoordinatorNotAvailable
+            | Code::CoordinatorLoadInProgress => true,
+            // The metadata with a new topic has not reached the coordinator yet.
+            Code::UnknownTopicOrPartition => {
+                self.context.topics.by_id(&key.topic).is_some_and(|topic| topic.has(key.partition))
+            }
+            _ => false,
+        }
+    }
+
+    fn send(self: &Arc<Persister>, queued: PersisterRequest) {
+        let is_there = self.context.topics.by_name(SHARE_GROUPS).is_some();
+        if let Some((member, couriers)) = self.context.member.as_ref().zip(self.couriers.as_ref()) {
+            match coordinator_of(&member.image(), SHARE_GROUPS, &queued.key.text()) {
+                Some(other) if other.0 != member.node.id => return couriers.send(other, queued),
+                None if !is_there => member.create_internal(&self.context.options, SHARE_GROUPS),
+                _ => {}
+            }
+        } else if !is_there {
+            let this = Arc::clone(self);
+            return self.context.jobs.run(move || match this.make_topic() {
+                Ok(_) => this.send(queued),
+                Err(_) => (queued.callback)(Err(Code::CoordinatorNotAvailable)),
+            });
+        }
+        self.here(queued.key, queued.api, queued.given, queued.callback);
+    }
+}
