@@ -48,10 +48,7 @@ impl Cluster {
 
     /// Changes the ISR of a topic, and elects a leader if one is given. Returns when the replica has its new role.
     fn change(&self, (_, id): (&str, Uuid), isr: &[i32], leader: Option<i32>) {
-        let mut change = PartitionChangeRecord::default().with_topic_id(id).with_partition_id(0);
-        change.isr = Some(isr.iter().copied().map(BrokerId).collect());
-        change.leader = leader.map_or(change.leader, BrokerId);
-        self.controller.state().add(change);
+        self.controller.state().change(id, isr, leader);
         // The broker applies the metadata in order. It has applied a change when it leads a topic of a later round.
         for _ in 0..2 {
             let id = Uuid::new_v4();

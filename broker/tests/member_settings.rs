@@ -11,7 +11,6 @@
 )]
 
 mod client;
-#[allow(dead_code, reason = "each test file uses a part of it")]
 mod scripted;
 #[path = "client/settings.rs"]
 mod settings;

@@ -1,30 +1,41 @@
 //! A controller whose metadata log has the records that a test gives it, and a broker that joins it.
+#![allow(dead_code, reason = "each test file uses a part of it")]
 
-use bytes::{Buf, Bytes, BytesMut};
+pub(crate) mod leader;
+mod node;
+
+use bytes::{Bytes, BytesMut};
 use loglane::Uuid;
 use loglane::format::{BatchBuilder, Codec, stamp};
 use loglane_broker::{Options, Properties};
-use loglane_protocol::Message;
-use loglane_protocol::messages::api_versions_response::ApiVersion;
 use loglane_protocol::messages::fetch_response::{
     FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
 use loglane_protocol::messages::register_broker_record::BrokerEndpoint;
 use loglane_protocol::messages::*;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use loglane_protocol::{Message, ResponseError as Code};
+use node::{Asked, written};
+use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 /// The id of the broker.
 pub(crate) const BROKER: i32 = 1;
 const CONTROLLER: i32 = 100;
 const DIRECTORY: Uuid = Uuid::from_u128(1000);
+const APIS: &[(ApiKey, i16)] = &[
+    (ApiKey::ApiVersions, 4),
+    (ApiKey::Fetch, 18),
+    (ApiKey::BrokerRegistration, 4),
+    (ApiKey::BrokerHeartbeat, 2),
+    (ApiKey::AlterPartition, 3),
+    (ApiKey::Envelope, 0),
+];
 
 /// It lasts as long as the process.
 pub(crate) struct Controller {
-    port: u16,
+    port: OnceLock<u16>,
     state: Mutex<State>,
 }
 
@@ -36,24 +47,22 @@ pub(crate) struct State {
     pub(crate) port: Option<u16>,
     /// The broker stays fenced for this number of further heartbeats.
     pub(crate) fenced_heartbeats: usize,
+    /// Whether AlterPartition works. Otherwise only the test changes an ISR.
+    pub(crate) accepts_isr: bool,
     broker_epoch: i64,
     is_unfenced: bool,
+    /// The partition epoch of partition 0 of each topic.
+    partition_epochs: BTreeMap<Uuid, i32>,
 }
 
 impl Controller {
     pub(crate) fn start() -> Arc<Controller> {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let controller = Arc::new(Controller { port, state: Mutex::default() });
+        let controller = Arc::new(Controller { port: OnceLock::new(), state: Mutex::default() });
         let level = FeatureLevelRecord::default().with_name("metadata.version".into());
         controller.state().add(level.with_feature_level(30));
         let this = Arc::clone(&controller);
-        std::thread::spawn(move || {
-            for socket in listener.incoming() {
-                let this = Arc::clone(&this);
-                std::thread::spawn(move || this.serve(&mut socket.unwrap()));
-            }
-        });
+        let port = node::listen(node::versions(APIS), move |asked| this.respond(asked));
+        controller.port.set(port).unwrap();
         controller
     }
 
@@ -63,58 +72,49 @@ impl Controller {
 
     /// Formats a directory, and returns the options of a broker that joins with it.
     pub(crate) fn options(&self, dir: &Path) -> Options {
-        let id = loglane::topic_id_text(DIRECTORY);
-        let meta = format!("version=1\ncluster.id=c\nnode.id={BROKER}\ndirectory.id={id}\n");
-        std::fs::write(dir.join("meta.properties"), meta).unwrap();
-        let file = format!(
-            "process.roles=broker\nnode.id={BROKER}\nlog.dirs={}\nlisteners=PLAINTEXT://127.0.0.1:0\n\
-             controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=127.0.0.1:{}\n\
-             replica.lag.time.max.ms=600000",
-            dir.display(),
-            self.port
-        );
+        self.options_with(dir, "")
+    }
+
+    /// Does the same as [`Controller::options`], with further lines of `server.properties`.
+    pub(crate) fn options_with(&self, dir: &Path, more: &str) -> Options {
         let (mut properties, mut options) = (Properties::default(), Options::new(dir));
-        properties.read(file.as_bytes()).unwrap();
+        properties.read((self.format(dir) + more).as_bytes()).unwrap();
         properties.apply(&mut options).unwrap();
         options
     }
 
-    fn serve(&self, socket: &mut TcpStream) -> Option<()> {
-        loop {
-            let mut size = [0; 4];
-            socket.read_exact(&mut size).ok()?;
-            let mut request = vec![0; u32::from_be_bytes(size) as usize];
-            socket.read_exact(&mut request).ok()?;
-            let mut request = Bytes::from(request);
-            let key = ApiKey::try_from((&request[..]).get_i16()).unwrap();
-            let version = (&request[2..]).get_i16();
-            let header = RequestHeader::decode(&mut request, key.request_header_version(version));
-            let mut response = BytesMut::from(&header.unwrap().correlation_id.to_be_bytes()[..]);
-            if key != ApiKey::ApiVersions {
-                // The header has no tagged fields.
-                response.extend_from_slice(&[0]);
+    /// Formats a directory, and returns the `server.properties` of a broker that joins with it.
+    pub(crate) fn format(&self, dir: &Path) -> String {
+        let id = loglane::topic_id_text(DIRECTORY);
+        let meta = format!("version=1\ncluster.id=c\nnode.id={BROKER}\ndirectory.id={id}\n");
+        std::fs::write(dir.join("meta.properties"), meta).unwrap();
+        format!(
+            "process.roles=broker\nnode.id={BROKER}\nlog.dirs={}\nlisteners=PLAINTEXT://127.0.0.1:0\n\
+             controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=127.0.0.1:{}\n\
+             replica.lag.time.max.ms=600000\n",
+            dir.display(),
+            self.port.wait()
+        )
+    }
+
+    fn respond(&self, (key, version, mut request): Asked) -> BytesMut {
+        fn read<R: Message>(request: &mut Bytes, version: i16) -> R {
+            R::decode(request, version).unwrap()
+        }
+        let request = &mut request;
+        match key {
+            ApiKey::Fetch => written(&self.fetch(&read(request, version)), version),
+            ApiKey::Envelope => written(&self.state().alter(read(request, version)), version),
+            ApiKey::AlterPartition => {
+                written(&self.state().alter_partition(read(request, version)), version)
             }
-            let (from, to) = (&mut request, &mut response);
-            let encoded = match key {
-                ApiKey::ApiVersions => versions().encode(to, version),
-                ApiKey::Fetch => {
-                    self.fetch(&Message::decode(from, version).unwrap()).encode(to, version)
-                }
-                ApiKey::Envelope => {
-                    self.state().alter(Message::decode(from, version).unwrap()).encode(to, version)
-                }
-                ApiKey::BrokerRegistration => self
-                    .state()
-                    .register(&Message::decode(from, version).unwrap())
-                    .encode(to, version),
-                _ => self
-                    .state()
-                    .heartbeat(&Message::decode(from, version).unwrap())
-                    .encode(to, version),
-            };
-            encoded.unwrap();
-            let size = u32::try_from(response.len()).unwrap().to_be_bytes();
-            socket.write_all(&[&size[..], &response].concat()).ok()?;
+            ApiKey::BrokerRegistration => {
+                written(&self.state().register(&read(request, version)), version)
+            }
+            ApiKey::BrokerHeartbeat => {
+                written(&self.state().heartbeat(&read(request, version)), version)
+            }
+            _ => unreachable!("the controller does not offer {key:?}"),
         }
     }
 
@@ -129,7 +129,7 @@ impl Controller {
             partition.high_watermark = log.len().try_into().unwrap();
             partition.records = Some(log[asked.fetch_offset.try_into().unwrap()..].concat().into());
         } else {
-            partition.error_code = loglane_protocol::ResponseError::FencedLeaderEpoch.code();
+            partition.error_code = Code::FencedLeaderEpoch.code();
         }
         let endpoint =
             NodeEndpoint::default().with_node_id(CONTROLLER.into()).with_host("127.0.0.1".into());
@@ -137,7 +137,7 @@ impl Controller {
             .with_responses(vec![
                 FetchableTopicResponse::default().with_partitions(vec![partition]),
             ])
-            .with_node_endpoints(vec![endpoint.with_port(self.port.into())])
+            .with_node_endpoints(vec![endpoint.with_port((*self.port.wait()).into())])
     }
 }
 
@@ -166,6 +166,56 @@ impl State {
             .with_isr(vec![BROKER])
             .with_leader(BROKER.into());
         self.add(partition.with_leader_epoch(0).with_partition_epoch(0));
+    }
+
+    /// Registers and unfences another broker. Returns its broker epoch.
+    pub(crate) fn add_broker(&mut self, id: i32, port: u16) -> i64 {
+        let epoch = self.log.len().try_into().unwrap();
+        let endpoint =
+            BrokerEndpoint::default().with_name("PLAINTEXT".into()).with_host("127.0.0.1".into());
+        let record = RegisterBrokerRecord::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(epoch)
+            .with_end_points(vec![endpoint.with_port(port)])
+            .with_log_dirs(vec![DIRECTORY]);
+        self.add(record.with_fenced(false));
+        epoch
+    }
+
+    /// Changes the ISR of partition 0 of a topic. With a leader it is an election, which begins the next leader epoch. Returns the new
+    /// partition epoch.
+    pub(crate) fn change(&mut self, topic: Uuid, isr: &[i32], leader: Option<i32>) -> i32 {
+        let mut change = PartitionChangeRecord::default().with_topic_id(topic).with_partition_id(0);
+        change.isr = Some(isr.iter().copied().map(BrokerId).collect());
+        change.leader = leader.map_or(change.leader, BrokerId);
+        self.add(change);
+        let epoch = self.partition_epochs.entry(topic).or_default();
+        *epoch += 1;
+        *epoch
+    }
+
+    /// Accepts each ISR that is proposed for the present partition epoch.
+    fn alter_partition(&mut self, request: AlterPartitionRequest) -> AlterPartitionResponse {
+        if !self.accepts_isr {
+            return AlterPartitionResponse::default()
+                .with_error_code(Code::UnknownServerError.code());
+        }
+        let topics = request.topics.into_iter().map(|topic| {
+            let (id, asked) = (topic.topic_id, &topic.partitions[0]);
+            let isr = asked.new_isr_with_epochs.iter().map(|broker| broker.broker_id.0);
+            let isr: Vec<i32> = isr.collect();
+            let mut result = alter_partition_response::PartitionData::default();
+            if asked.partition_epoch == *self.partition_epochs.entry(id).or_default() {
+                (result.leader_id, result.leader_epoch) = (request.broker_id, asked.leader_epoch);
+                result.partition_epoch = self.change(id, &isr, None);
+                result.isr = isr.into_iter().map(BrokerId).collect();
+            } else {
+                result.error_code = Code::InvalidUpdateVersion.code();
+            }
+            let topic = alter_partition_response::TopicData::default().with_topic_id(id);
+            topic.with_partitions(vec![result])
+        });
+        AlterPartitionResponse::default().with_topics(topics.collect())
     }
 
     /// Stores forwarded settings without a check, as Kafka's controllers do with those of brokers.
@@ -220,16 +270,4 @@ impl State {
             .with_is_fenced(!self.is_unfenced)
             .with_should_shut_down(request.want_shut_down)
     }
-}
-
-fn versions() -> ApiVersionsResponse {
-    let apis = [
-        (ApiKey::ApiVersions, 4),
-        (ApiKey::Fetch, 18),
-        (ApiKey::BrokerRegistration, 4),
-        (ApiKey::BrokerHeartbeat, 2),
-        (ApiKey::Envelope, 0),
-    ];
-    let api = |(key, max)| ApiVersion::default().with_api_key(key as i16).with_max_version(max);
-    ApiVersionsResponse::default().with_api_keys(apis.map(api).into())
 }
