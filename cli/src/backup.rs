@@ -3,10 +3,10 @@
 #![forbid(unsafe_code)]
 
 use crate::Global;
+use crate::dir_lock;
 use crate::failure::{Exit, Failure};
 use crate::output::{Output, bytes_human};
 use crate::progress::Progress;
-use crate::turns;
 use crate::verify::log_bytes;
 use clap::Args;
 use loglane::{Branched, Error, View};
@@ -38,7 +38,7 @@ impl Backup {
         let made = match back_up() {
             // Short commands open and close the directory all the time. They wait while this one has its turn.
             Err(busy @ Error::Busy { .. }) => {
-                let Ok(engine) = turns::open_unchanged(&crate::config(&dir), global) else {
+                let Ok(engine) = dir_lock::open_unchanged(&crate::config(&dir), global) else {
                     return Err(failure(busy));
                 };
                 back_up().and_then(|made| engine.close().map(|()| made))

@@ -7,7 +7,7 @@ use crate::failure::{Exit, Failure};
 use crate::output::{Output, bytes_human};
 use crate::times::duration_ms;
 use crate::topics::topic_name;
-use crate::{Global, turns};
+use crate::{Global, dir_lock};
 use clap::Args;
 use loglane::format::Batches;
 use loglane::{CleanupPolicy, Engine, Error, FetchOptions, Isolation, Offset, Partition};
@@ -60,7 +60,7 @@ impl Compact {
         config.partition.min_compaction_lag_ms = self.min_compaction_lag_ms;
         config.partition.segment_bytes =
             self.segment_bytes.unwrap_or(config.partition.segment_bytes);
-        let engine = turns::open(&config, global)?;
+        let engine = dir_lock::open(&config, global)?;
         let done = self.compact(&engine, global, out);
         // If both fail, the error of the compaction says more.
         let closed = engine.close();
@@ -71,7 +71,7 @@ impl Compact {
 
     fn compact(&self, engine: &Engine, global: &Global, out: &mut Output) -> Result<(), Failure> {
         let partitions = match self.partition {
-            Some(number) => vec![engine.partition(&self.name, number)?],
+            Some(partition_index) => vec![engine.partition(&self.name, partition_index)?],
             None => engine.topic(&self.name)?,
         };
         if partitions.is_empty() {

@@ -4,7 +4,7 @@
 
 use crate::failure::{Exit, Failure};
 use crate::output::{Output, bytes_human};
-use crate::{Global, turns};
+use crate::{Global, dir_lock};
 use clap::Args;
 use loglane::inspect;
 use loglane::io::{BackendChoice, Finding, Verdict, open, probe};
@@ -60,7 +60,7 @@ fn memory(dir: &Path, global: &Global, out: &mut Output) -> Result<Exit, Failure
     if !dir.is_dir() {
         return Err(Error::NotFound { what: format!("data directory {}", dir.display()) }.into());
     }
-    let engine = turns::open_unchanged(&Config::new(dir), global)?;
+    let engine = dir_lock::open_unchanged(&Config::new(dir), global)?;
     let dormant = engine.memory()?;
     let partitions = engine.partitions()?.len();
     let open = engine.memory()?;

@@ -20,9 +20,11 @@ pub(crate) struct Explain {
 fn target(text: &str) -> Result<(String, Option<u32>), String> {
     let (topic, partition) = match text.split_once(':') {
         None => (text, None),
-        Some((topic, number)) => {
-            let number = number.parse().map_err(|_| format!("{number:?} is not a partition"))?;
-            (topic, Some(number))
+        Some((topic, partition_index)) => {
+            let partition_index = partition_index
+                .parse()
+                .map_err(|_| format!("{partition_index:?} is not a partition"))?;
+            (topic, Some(partition_index))
         }
     };
     match TopicPartition::new(topic, partition.unwrap_or(0)) {
@@ -34,14 +36,15 @@ fn target(text: &str) -> Result<(String, Option<u32>), String> {
 
 impl Explain {
     pub(crate) fn run(self, global: &Global, out: &mut Output) -> Result<Exit, Failure> {
-        let (topic, number) = &self.target;
+        let (topic, partition_index) = &self.target;
         let wanted = |name: &TopicPartition| {
-            name.topic() == topic && number.is_none_or(|number| name.partition() == number)
+            name.topic() == topic
+                && partition_index.is_none_or(|partition_index| name.partition() == partition_index)
         };
         let view = View::open_only(global.data_dir()?, wanted)?;
         if view.partitions().is_empty() {
-            let what = match number {
-                Some(number) => format!("partition {topic}-{number}"),
+            let what = match partition_index {
+                Some(partition_index) => format!("partition {topic}-{partition_index}"),
                 None => format!("topic {topic}"),
             };
             return Err(Error::NotFound { what }.into());

@@ -3,19 +3,19 @@
 
 #![forbid(unsafe_code)]
 
-mod keeper;
+mod offset_writer;
 mod share;
 
 use crate::consume::{Members, group_name};
+use crate::dir_lock::WaitPolicy;
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
-use crate::turns::Patience;
 use crate::{Global, exit_for, times, topics};
 use clap::{Args, Subcommand};
-pub(crate) use keeper::{Keeper, has_members};
-use keeper::{Kind, not_found};
 use loglane::{Error, Isolation, Offset, OffsetQuery, PartitionView, TopicPartition, View};
 use loglane_broker::directory::{GroupsView, Place};
+use offset_writer::{Kind, not_found};
+pub(crate) use offset_writer::{OffsetWriter, has_members};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -188,10 +188,10 @@ impl Reset {
         let offsets = self.offsets(dir)?;
         check_idle(dir, &self.group, &self.topic)?;
         let kind = Kind::of(&GroupsView::open(dir, Some(&self.group))?, &self.group);
-        let keeper = Keeper::find(dir, &self.group, &Patience::of(global))?;
+        let offset_writer = OffsetWriter::find(dir, &self.group, &WaitPolicy::of(global))?;
         match kind {
-            Kind::Consumer => keeper.commit(&self.group, &offsets)?,
-            Kind::Share => keeper.reset_share(&self.group, &offsets)?,
+            Kind::Consumer => offset_writer.commit(&self.group, &offsets)?,
+            Kind::Share => offset_writer.reset_share(&self.group, &offsets)?,
         }
         for (name, offset) in offsets.iter().filter(|_| !global.quiet) {
             out.item(
@@ -247,8 +247,8 @@ impl Delete {
         for name in topics.into_iter().filter(|name| topic.is_none_or(|topic| topic == *name)) {
             check_idle(dir, group, name)?;
         }
-        let keeper = Keeper::find(dir, group, &Patience::of(global))?;
-        keeper.delete(group, Kind::of(&groups, group), topic)?;
+        let offset_writer = OffsetWriter::find(dir, group, &WaitPolicy::of(global))?;
+        offset_writer.delete(group, Kind::of(&groups, group), topic)?;
         if !global.quiet {
             out.item(
                 || match topic {

@@ -7,7 +7,7 @@ use loglane_broker::{ClientCertificate, SecurityOptions};
 use std::path::PathBuf;
 
 #[derive(Args)]
-pub(crate) struct Secured {
+pub(crate) struct SecurityArgs {
     /// Clients log in with the password of a user: see `loglane users`
     #[arg(long)]
     sasl: bool,
@@ -28,7 +28,7 @@ pub(crate) struct Secured {
     super_user: Vec<String>,
 }
 
-impl Secured {
+impl SecurityArgs {
     pub(crate) fn sasl(&self) -> bool {
         self.sasl
     }

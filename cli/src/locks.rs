@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! <dir>/loglane-locks    always empty; locks lie on bytes that it does not have
-//!   byte 0               shared by those who wait for the directory (`turns.rs`)
+//!   byte 0               shared by those who wait for the directory (`dir_lock.rs`)
 //!   byte 1               who has the directory and lets go soon
 //!   above 2^20           members of consumer groups, and the partitions that they read (`consume/members.rs`)
 //! ```

@@ -23,7 +23,7 @@ pub(crate) fn start(default: &str) {
     let chosen = std::env::var("RUST_LOG").ok().and_then(|chosen| targets(&chosen));
     let filter = chosen.unwrap_or_else(|| default.parse().unwrap_or_default());
     let lines = fmt::layer().with_writer(stderr).with_ansi(stderr().is_terminal());
-    registry().with(filter).with(Sparing::default()).with(lines).init();
+    registry().with(filter).with(RateLimiter::default()).with(lines).init();
 }
 
 /// The lines that RUST_LOG chooses, or `None` if it chooses nothing or cannot be read. `Targets` takes an empty part, as behind a last
@@ -35,32 +35,32 @@ fn targets(chosen: &str) -> Option<Targets> {
 
 /// Leaves out lines that come too often, and writes how many it has left out.
 #[derive(Default)]
-struct Sparing {
+struct RateLimiter {
     /// The counts of lines, by their place in the code.
-    places: Mutex<HashMap<Identifier, Written>>,
+    places: Mutex<HashMap<Identifier, LineCount>>,
 }
 
-struct Written {
+struct LineCount {
     since: Instant,
     lines: u32,
 }
 
-impl Sparing {
+impl RateLimiter {
     /// Says whether a line may be written now, and how many lines were left out before it.
     fn take(&self, place: Identifier, now: Instant) -> (bool, u32) {
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
-        let written = places.entry(place).or_insert(Written { since: now, lines: 0 });
+        let written = places.entry(place).or_insert(LineCount { since: now, lines: 0 });
         let mut left_out = 0;
         if now.duration_since(written.since) >= TIME {
             left_out = written.lines.saturating_sub(LINES);
-            *written = Written { since: now, lines: 0 };
+            *written = LineCount { since: now, lines: 0 };
         }
         written.lines = written.lines.saturating_add(1);
         (written.lines <= LINES, left_out)
     }
 }
 
-impl<S: Subscriber> Layer<S> for Sparing {
+impl<S: Subscriber> Layer<S> for RateLimiter {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         // At the levels debug and trace no line is left out.
         if *event.metadata().level() > Level::INFO {
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn of_many_lines_some_are_written_and_the_others_counted() {
-        let sparing = Sparing::default();
+        let sparing = RateLimiter::default();
         let place =
             tracing::callsite!(name: "test", kind: tracing::metadata::Kind::EVENT, fields: message);
         let place = tracing::callsite::Callsite::metadata(place).callsite();

@@ -13,6 +13,7 @@ mod bench;
 mod compact;
 mod consume;
 mod descriptors;
+mod dir_lock;
 mod doctor;
 mod dump;
 mod explain;
@@ -34,7 +35,6 @@ mod settings;
 mod stop;
 mod times;
 mod topics;
-mod turns;
 mod users;
 mod verify;
 

@@ -7,7 +7,7 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 /// Shorter work gets no bar.
-const PATIENCE: Duration = Duration::from_secs(2);
+const SHOW_AFTER: Duration = Duration::from_secs(2);
 
 /// A bar that counts bytes or other things.
 pub(crate) struct Progress {
@@ -44,7 +44,7 @@ impl Progress {
 
     pub(crate) fn add(&mut self, done: u64) {
         self.bar.inc(done);
-        if !self.shown && self.started.elapsed() > PATIENCE {
+        if !self.shown && self.started.elapsed() > SHOW_AFTER {
             self.shown = true;
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
         }

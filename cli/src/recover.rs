@@ -6,7 +6,7 @@ use crate::Global;
 use crate::failure::{Exit, Failure};
 use crate::output::{Output, bytes_human};
 use crate::progress::Progress;
-use crate::{exit_for, turns, verify::log_bytes};
+use crate::{dir_lock, exit_for, verify::log_bytes};
 use clap::Args;
 use loglane::{HighWatermark, RecoveryReport, StateDamage};
 use serde_json::json;
@@ -36,7 +36,7 @@ impl Recover {
         let mut config = crate::config(&dir);
         // The end of a replica may be beyond the records that the cluster has agreed upon.
         config.partition.high_watermark = HighWatermark::SetByHost;
-        let engine = turns::open_unchanged(&config, global)?;
+        let engine = dir_lock::open_unchanged(&config, global)?;
         let names = engine.partition_names();
         let was_clean = engine.was_clean();
         let bytes = |name: &loglane::TopicPartition| log_bytes(&dir.join(name.to_string()));

@@ -4,7 +4,7 @@
 
 use crate::failure::{Exit, Failure};
 use crate::output::{Output, bytes_human};
-use crate::{Global, turns};
+use crate::{Global, dir_lock};
 use clap::Args;
 use loglane::Error;
 use serde_json::json;
@@ -19,7 +19,7 @@ impl Retain {
             let what = format!("data directory {}", dir.display());
             return Err(Error::NotFound { what }.into());
         }
-        let engine = turns::open(&crate::config(dir), global)?;
+        let engine = dir_lock::open(&crate::config(dir), global)?;
         if !engine.was_clean() {
             // After a crash this recovers every partition, so that retention looks at all of them.
             engine.partitions()?;

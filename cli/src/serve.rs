@@ -3,12 +3,12 @@
 #![forbid(unsafe_code)]
 
 use crate::Global;
+use crate::dir_lock::{self, WaitPolicy};
 use crate::failure::{Exit, Failure};
-use crate::listener::Secured;
+use crate::listener::SecurityArgs;
 use crate::output::Output;
 use crate::settings::pair;
 use crate::stop;
-use crate::turns::{self, Patience};
 use clap::Args;
 use loglane_broker::{Error, Listener, Options, Properties, Server};
 use sd_notify::NotifyState;
@@ -19,7 +19,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// The program looks for a signal this often.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Run a broker for Kafka's clients. It acknowledges a record when the record is on disk. Without a directory it is a
 /// broker for tests: its data is removed when it ends.
@@ -38,7 +38,7 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "HOST:PORT", value_parser = advertised)]
     advertise: Option<Advertised>,
     #[command(flatten)]
-    secured: Secured,
+    secured: SecurityArgs,
     /// Serve metrics for Prometheus and a web page, by default at 127.0.0.1:9644
     #[arg(long, value_name = "ADDRESS", value_parser = page, num_args = 0..=1, default_missing_value = "127.0.0.1:9644")]
     monitor: Option<SocketAddr>,
@@ -54,9 +54,10 @@ pub(crate) struct Serve {
 /// Starts the broker as soon as no other process has the directory. The other process may be a broker at the same
 /// address, so this one does not listen before.
 fn start(options: &Options, global: &Global) -> Result<Server, Failure> {
-    let patience = Patience { longest: global.wait, tells: !global.quiet, ends_by_signal: true };
-    turns::retry(&options.dir, &patience, || {
-        if turns::is_taken(&options.dir) {
+    let wait_policy =
+        WaitPolicy { longest: global.wait, tells: !global.quiet, ends_by_signal: true };
+    dir_lock::retry(&options.dir, &wait_policy, || {
+        if dir_lock::is_taken(&options.dir) {
             return Ok(None);
         }
         match Server::start(options.clone()) {
@@ -136,12 +137,12 @@ impl Serve {
             }
             out.flush()?;
         }
-        tell_systemd(&NotifyState::Ready);
+        notify_systemd(&NotifyState::Ready);
         while !stop::requested() && server.is_running() {
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
         let was_asked = stop::requested();
-        tell_systemd(&NotifyState::Stopping);
+        notify_systemd(&NotifyState::Stopping);
         server.stop().map_err(failure)?;
         if was_asked {
             return Ok(Exit::Done);
@@ -269,7 +270,7 @@ fn check(options: &Options, is_insecure: bool) -> Result<(), Failure> {
 }
 
 /// Tells systemd the state of the service. Without systemd this does nothing.
-fn tell_systemd(state: &NotifyState<'_>) {
+fn notify_systemd(state: &NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(std::slice::from_ref(state)) {
         tracing::warn!(%error, "cannot tell systemd: {state}");
     }

@@ -5,7 +5,7 @@
 use crate::failure::{Exit, Failure};
 use crate::output::{Output, bytes_human};
 use crate::settings::{self, SettingArgs, unset};
-use crate::{Global, exit_for, turns};
+use crate::{Global, dir_lock, exit_for};
 use clap::{Args, Subcommand};
 use loglane::{
     Error, PartitionConfig, PartitionView, SettingsChange, TopicPartition, View, topic_id_text,
@@ -94,7 +94,7 @@ pub(crate) fn settings_of_new() -> SettingsChange {
 impl Create {
     fn run(self, dir: &Path, global: &Global, out: &mut Output) -> Result<Exit, Failure> {
         let settings = self.settings.into(settings_of_new())?;
-        let engine = turns::open(&crate::config(dir), global)?;
+        let engine = dir_lock::open(&crate::config(dir), global)?;
         let made = engine.create_topic_with(&self.name, self.partitions, &settings);
         let id = made.as_ref().ok().and_then(|made| made.first()).and_then(|p| p.topic_id());
         // If both fail, the error of the creation says more.
@@ -125,10 +125,12 @@ impl Alter {
             let what = format!("data directory {}", dir.display());
             return Err(Error::NotFound { what }.into());
         }
-        let engine = turns::open(&crate::config(dir), global)?;
+        let engine = dir_lock::open(&crate::config(dir), global)?;
         let changed = match self.partition {
             None => engine.configure_topic(&self.name, &change),
-            Some(number) => engine.partition(&self.name, number).and_then(|p| p.configure(&change)),
+            Some(partition_index) => {
+                engine.partition(&self.name, partition_index).and_then(|p| p.configure(&change))
+            }
         };
         let closed = engine.close();
         changed?;
@@ -195,7 +197,7 @@ fn describe(dir: &Path, name: &str, out: &mut Output) -> Result<Exit, Failure> {
 
 fn describe_partition(partition: &PartitionView, out: &mut Output) -> Result<(), Failure> {
     use std::io::Write;
-    let number = partition.name().partition();
+    let partition_index = partition.name().partition();
     let (start, end) = (partition.log_start_offset().0, partition.log_end_offset().0);
     let (segments, bytes) = partition.size();
     let epochs = partition.leader_epochs();
@@ -212,7 +214,7 @@ fn describe_partition(partition: &PartitionView, out: &mut Output) -> Result<(),
             })
             .collect();
         out.object(&json!({
-            "topic": partition.name().topic(), "partition": number,
+            "topic": partition.name().topic(), "partition": partition_index,
             "topic_id": partition.topic_id().map(topic_id_text),
             "log_start_offset": start, "log_end_offset": end, "segments": segments,
             "bytes": bytes, "leader_epochs": epochs, "damaged": ranges,
@@ -224,7 +226,7 @@ fn describe_partition(partition: &PartitionView, out: &mut Output) -> Result<(),
     let epochs = if epochs.is_empty() { "none".into() } else { epochs.join(",") };
     writeln!(
         out,
-        "  partition {number}: offsets={start}..{end} segments={segments} bytes={bytes} ({}) leader-epochs={epochs}",
+        "  partition {partition_index}: offsets={start}..{end} segments={segments} bytes={bytes} ({}) leader-epochs={epochs}",
         bytes_human(bytes)
     )?;
     for range in damaged {
@@ -247,7 +249,7 @@ fn delete(dir: &Path, name: &str, global: &Global, out: &mut Output) -> Result<E
     if !dir.is_dir() {
         return Err(Error::NotFound { what: format!("data directory {}", dir.display()) }.into());
     }
-    let engine = turns::open(&crate::config(dir), global)?;
+    let engine = dir_lock::open(&crate::config(dir), global)?;
     // A new topic with this name is another one, and groups have to begin at its start.
     let deleted = engine.delete_topic(name).and_then(|()| GroupLog::forget_topic(&engine, name));
     let closed = engine.close();

@@ -3,10 +3,11 @@
 #![forbid(unsafe_code)]
 
 mod cursors;
-mod cuts;
+mod truncations;
 
 use crate::callback::EngineId;
 use crate::checkpoint::{self, PartitionOffsets};
+use crate::checkpointer::Checkpointer;
 use crate::compaction::Compactor;
 use crate::config::SettingsChange;
 use crate::config::{Config, EngineOptions, MoreOptions, PartitionConfig};
@@ -16,7 +17,7 @@ use crate::folders;
 use crate::hosts;
 use crate::io::{self, Backend, DirLock, Disk, EntryKind, OpenHere};
 use crate::journal::{self, Replay};
-use crate::keeper::Keeper;
+use crate::kv::Store;
 use crate::log::Isolation;
 use crate::longpoll::{LongPolls, Woken};
 use crate::membership::{self, Membership};
@@ -24,39 +25,38 @@ use crate::offset::Offset;
 use crate::partition::Partition;
 use crate::recovery::{Mode, RecoveryReport};
 use crate::registry::Registry;
-use crate::retention::{RetentionStat, Terms};
+use crate::retention::{RetentionContext, RetentionStat};
 use crate::schedule::Schedule;
 use crate::scrub::Scrubber;
 use crate::segment::OpenFiles;
 use crate::session::{self, Session};
 use crate::shard::{Gauges, Outstanding, Pending, ShardHandle};
 use crate::space::Space;
-use crate::state::Store;
 use crate::sync::Mutex;
 use crate::topic::TopicPartition;
 use crate::topic_changes::TopicChanges;
 use names::name_before_deletion;
 use park::Parking;
+use retention_round::RetentionRunner;
 use snapshot::SnapshotService;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use sweep::Sweep;
 
 /// With less free space than this an open leaves it to what has to be written: a deletion, or a change of settings.
 const KEEP_FREE_BYTES: u64 = 4 << 20;
 
 mod background;
 mod closing;
+mod directories;
 mod dropped;
+mod events;
 mod handover;
 mod ids;
 #[cfg(feature = "fault-injection")]
 mod inject;
-mod look;
-mod making;
 mod member;
 mod names;
 mod opening;
@@ -64,6 +64,7 @@ mod park;
 mod partitions;
 mod poll;
 mod retain;
+mod retention_round;
 mod scrub;
 mod shards;
 #[cfg(feature = "fault-injection")]
@@ -71,13 +72,12 @@ pub mod simulation;
 mod snapshot;
 mod start;
 mod stored;
-mod sweep;
 mod waits;
 
 pub(crate) use opening::as_hosted;
 pub use poll::Polled;
+pub use retention_round::Round as RetentionRound;
 pub(crate) use stored::StoredOffsets;
-pub use sweep::Round as RetentionRound;
 
 /// Kafka's lock file.
 pub(crate) const LOCK_FILE: &str = ".lock";
@@ -135,16 +135,16 @@ pub(crate) struct Core {
     shards: Vec<Arc<ShardHandle>>,
     registry: Arc<Registry>,
     topic_changes: TopicChanges,
-    keeper: Arc<Keeper>,
-    terms: Arc<Terms>,
-    sweep: Arc<Sweep>,
+    checkpointer: Arc<Checkpointer>,
+    terms: Arc<RetentionContext>,
+    retention_runner: Arc<RetentionRunner>,
     outstanding: Arc<Outstanding>,
     polls: Arc<LongPolls>,
     compactor: Arc<Compactor>,
     scrubber: Arc<Scrubber>,
     timers: Arc<Schedule>,
-    chores: Arc<Schedule>,
-    patient: Arc<Schedule>,
+    housekeeping: Arc<Schedule>,
+    low_priority: Arc<Schedule>,
     parking: Mutex<Parking>,
     snapshots: Mutex<Option<SnapshotService>>,
     next_slot: AtomicUsize,
@@ -411,7 +411,7 @@ impl Engine {
     /// [`Error::NoSpace`], [`Error::Io`].
     pub fn checkpoint(&self) -> Result<()> {
         self.core.id.check_process()?;
-        self.core.keeper.write_checkpoints(&self.core.registry)
+        self.core.checkpointer.write_checkpoints(&self.core.registry)
     }
 
     /// Flushes everything, writes what Kafka needs to open the directory without recovery, and lets
@@ -450,7 +450,7 @@ impl Engine {
         core.topic_changes.wait();
         core.polls.stop();
         core.end_work();
-        if let Err(error) = core.space.owner.look() {
+        if let Err(error) = core.space.dir_fence.verify() {
             // Whoever has the directory now must not find it changed.
             core.shards.iter().for_each(|shard| shard.stop());
             return Err(error);
@@ -463,13 +463,13 @@ impl Engine {
             shard.stop();
         }
         // Before the files that a close writes: on a full disk they need the space.
-        core.keeper.unlink_all();
+        core.checkpointer.unlink_all();
         result = result.and_then(|()| self.checkpoint());
         result = result.and_then(|()| core.state.close());
         result = result.and(core.end_snapshot_service());
         result = result.and_then(|()| core.leave_plain());
         if let Some(lock) = open.lock.as_ref().filter(|_| result.is_ok()) {
-            lock.keep_space(core.keeper.checkpoint_bytes());
+            lock.keep_space(core.checkpointer.checkpoint_bytes());
         }
         drop(open);
         result
@@ -489,7 +489,7 @@ impl Engine {
     fn keep_space(&self) {
         let open = self.open.lock();
         if let Some(lock) = open.as_ref().and_then(|open| open.lock.as_ref()) {
-            lock.keep_space(self.core.keeper.checkpoint_bytes());
+            lock.keep_space(self.core.checkpointer.checkpoint_bytes());
         }
     }
 
@@ -501,15 +501,15 @@ impl Engine {
     /// One round of chores, for callers who run the shards; true if more is to be recovered.
     #[cfg(test)]
     pub(crate) fn keep(&self) -> Result<bool> {
-        self.core.keeper.unlink_now();
+        self.core.checkpointer.unlink_now();
         self.core.write_files();
         self.core.recover_next()
     }
 
     /// Has the engine ask whether the directory is still its own.
     #[cfg(test)]
-    pub(crate) fn watch_owner(&self, ask: impl Fn() -> io::Standing + Send + Sync + 'static) {
-        self.core.space.owner.watch(ask);
+    pub(crate) fn watch_dir_fence(&self, ask: impl Fn() -> io::LockStatus + Send + Sync + 'static) {
+        self.core.space.dir_fence.watch(ask);
     }
 
     /// Forgets the directory as a process that dies does.
@@ -581,7 +581,7 @@ impl Core {
         self.space.close()?;
         // The reserve is gone, so a full disk has room now.
         self.terms.settings.store_raised_retention()?;
-        io::remove_alive(disk, dir).map_err(|e| Error::io("remove files in", dir, e))?;
+        io::remove_health_probes(disk, dir).map_err(|e| Error::io("remove files in", dir, e))?;
         session::remove(disk, dir)?;
         hosts::remove_synced(disk, dir)?;
         // Kafka's controller takes a broker that names its epoch for one that has lost nothing.

@@ -9,8 +9,8 @@ mod producer;
 
 pub use producer::ProducerFault;
 
+use crate::file_locks::is_held_here;
 use crate::format::BatchFault;
-use crate::held::is_held_here;
 use crate::offset::{LeaderEpoch, Offset};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -47,7 +47,7 @@
 //! | [`mod@format`] | record batches: bytes in, bytes out |
 //! | `state` | values of partitions and cursors of consumer groups: one file, durable through the journal |
 //! | `hosted` | durability for logs whose segments the host writes itself |
-//! | `recovery`, `checkpoint`, `keeper` | open after a crash, Kafka's text files, when they are written |
+//! | `recovery`, `checkpoint`, `checkpointer` | open after a crash, Kafka's text files, when they are written |
 //! | `schedule` | background work: when each job is due, and the thread that does it |
 //! | `settings`, `retention` | what is stored of topics; what may be deleted, pins, why a segment is still here |
 //! | `snapshot`, `backup` | the whole directory at one instant, and a copy of that |
@@ -71,27 +71,27 @@
 mod backup;
 mod callback;
 mod checkpoint;
+mod checkpointer;
 mod compaction;
 mod config;
+mod dir_fence;
 mod engine;
 mod error;
 mod events;
+mod file_locks;
 mod folders;
 pub mod format;
-mod growing;
-mod held;
 mod hosted;
 mod hosts;
 pub mod inspect;
 pub mod io;
 mod journal;
-mod keeper;
+mod kv;
 mod log;
 mod longpoll;
 mod membership;
 mod memory;
 mod offset;
-mod owner;
 mod partition;
 mod planted;
 mod producers;
@@ -105,13 +105,13 @@ mod segment;
 mod session;
 mod settings;
 mod shard;
+mod shared_vec;
 #[cfg(test)]
 mod sim;
 #[cfg(test)]
 mod skip;
 mod snapshot;
 mod space;
-mod state;
 mod sync;
 mod topic;
 mod topic_changes;
@@ -134,6 +134,11 @@ pub use error::{CODES, Error, ProducerFault, Result};
 pub use events::{Event, EventKind, EventsRead};
 pub use format::NewRecord;
 pub use hosted::{HostedLog, LogPlace, SegmentJournal, SegmentJournalConfig, SegmentJournalStat};
+pub use kv::{
+    CURSOR_METADATA_MAX, Cursor, GROUP_NAME_MAX, KEY_BYTES_MAX, StateDamage, VALUE_BYTES_MAX,
+};
+#[doc(hidden)]
+pub use kv::{Cut, Handover};
 pub use log::{FetchOptions, Isolation, Lease, LeaseRange, ListedOffset, OffsetQuery, Verify};
 pub use longpoll::{Disarm, Woken};
 pub use membership::Membership;
@@ -155,11 +160,6 @@ pub use shard::{
     AppendInfo, Completion, CompletionQueue, CompletionSink, Durability, Mark, Pending, Receipt,
     awaiting, spin_until,
 };
-pub use state::{
-    CURSOR_METADATA_MAX, Cursor, GROUP_NAME_MAX, KEY_BYTES_MAX, StateDamage, VALUE_BYTES_MAX,
-};
-#[doc(hidden)]
-pub use state::{Cut, Handover};
 pub use topic::{CLUSTER_METADATA_TOPIC, TOPIC_NAME_MAX, TopicPartition};
 pub use uuid::Uuid;
 pub use view::{PartitionView, View};

@@ -53,7 +53,7 @@ struct Mark {
 }
 
 /// What is there for a poll.
-struct Found {
+struct PollStatus {
     bytes: u64,
     /// One of the offsets cannot be read.
     fault: Option<Error>,
@@ -69,8 +69,9 @@ impl Poll {
         }
     }
 
-    fn find(&self, interests: &[Interest]) -> Found {
-        let mut found = Found { bytes: 0, fault: None, marks: Vec::with_capacity(interests.len()) };
+    fn find(&self, interests: &[Interest]) -> PollStatus {
+        let mut found =
+            PollStatus { bytes: 0, fault: None, marks: Vec::with_capacity(interests.len()) };
         for (log, offset) in interests {
             let appended = log.measure(Measure::Appended);
             found.marks.push(Mark { appended, limit: log.measure(self.measure()) });
@@ -83,7 +84,7 @@ impl Poll {
     }
 
     /// Wakes whoever waits, if there is enough or something to be told; else waits on.
-    fn look(self: Arc<Self>) {
+    fn try_complete(self: Arc<Self>) {
         while let Some(interests) = self.interests.load_full() {
             let found = self.find(&interests);
             // The fetch that follows says what is wrong.
@@ -98,7 +99,7 @@ impl Poll {
     }
 
     /// Waits on each log until it has its share of what is missing. False if one has it already.
-    fn wait(self: &Arc<Self>, interests: &[Interest], found: &Found) -> bool {
+    fn wait(self: &Arc<Self>, interests: &[Interest], found: &PollStatus) -> bool {
         let round = self.round.fetch_add(1, Ordering::Relaxed) + 1;
         let missing = self.bytes_min.saturating_sub(found.bytes);
         let share = missing.div_ceil(interests.len().max(1) as u64);
@@ -147,7 +148,7 @@ impl Poll {
 impl Watcher for Poll {
     fn on_reached(self: Arc<Self>, token: u64) {
         if token == self.round.load(Ordering::Relaxed) {
-            self.look();
+            self.try_complete();
         }
     }
 
@@ -193,7 +194,7 @@ fn watch(
     if found.bytes >= bytes_min || !waits {
         poll.answer(Woken { bytes: found.bytes, timed_out: found.bytes < bytes_min });
     } else if !poll.wait(&interests, &found) {
-        Arc::clone(&poll).look();
+        Arc::clone(&poll).try_complete();
     }
     Ok((poll, answer))
 }
@@ -289,11 +290,11 @@ pub(crate) struct LongPolls {
     engine: EngineId,
     clock: Arc<dyn Clock>,
     timers: Arc<Schedule>,
-    state: Mutex<State>,
+    state: Mutex<PollTimers>,
 }
 
 #[derive(Default)]
-struct State {
+struct PollTimers {
     deadlines: BinaryHeap<Reverse<Deadline>>,
     /// Look through them when they are so many.
     forget_at: usize,
@@ -396,7 +397,7 @@ impl LongPolls {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, PollTimers> {
         self.state.lock()
     }
 
@@ -417,7 +418,7 @@ impl LongPolls {
     }
 }
 
-impl State {
+impl PollTimers {
     /// Polls that were over before their deadline go, once they may be most of what is kept: each look
     /// at all of them is paid for by as many that were armed since the last.
     fn forget_most(&mut self) {

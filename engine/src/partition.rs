@@ -5,10 +5,10 @@
 mod appender;
 mod batches;
 mod check;
+mod conditional;
 mod copy_in;
-mod expecting;
+mod nonblocking;
 mod park;
-mod patience;
 mod records;
 mod repair;
 mod retain;
@@ -27,24 +27,26 @@ pub use submit::Appends;
 pub(crate) use wait::Wait;
 pub use wait::{Reached, Watched};
 
-use crate::compaction::{self, CompactionRun, CompactionStatus, Compactor, Latch, LatestRecord};
+use crate::compaction::{
+    self, CompactionRun, CompactionStatus, Compactor, LatestRecord, StatusCell,
+};
 use crate::error::{Error, Result};
 use crate::format::BatchFault;
 use crate::log::{
-    AppendOrigin, AppendRequest, FetchOptions, Isolation, Lease, ListedOffset, Log, LogShared,
-    OffsetQuery, Patience, SharedSync,
+    AppendOrigin, AppendRequest, Blocking, FetchOptions, Isolation, Lease, ListedOffset, Log,
+    LogShared, OffsetQuery, SharedSync,
 };
 use crate::offset::{LeaderEpoch, Offset};
 use crate::producers::{AbortedTransaction, ProducerState, TransactionMarker};
-use crate::retention::Terms;
+use crate::retention::RetentionContext;
 use crate::segment::DamagedRange;
 use crate::shard::{
-    AppendInfo, AppendReply, Asker, CompletionQueue, Durability, Message, Pending, Promise, Reply,
-    ShardHandle, Slot, pending,
+    AppendInfo, AppendReply, CompletionQueue, Durability, Message, Pending, Promise, Reply,
+    ShardHandle, Slot, WaitMode, pending,
 };
 use crate::topic::TopicPartition;
 use bytes::Bytes;
-use park::Place;
+use park::LogCell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -81,14 +83,14 @@ pub struct Partition {
 struct Inner {
     name: TopicPartition,
     topic_id: Option<Uuid>,
-    place: Place,
+    place: LogCell,
     engine: Weak<dyn Reopen>,
     shard: Arc<ShardHandle>,
     slot: Slot,
     closed: AtomicBool,
-    terms: Arc<Terms>,
+    terms: Arc<RetentionContext>,
     compactor: Arc<Compactor>,
-    compaction: Latch,
+    compaction: StatusCell,
 }
 
 impl std::fmt::Debug for Partition {
@@ -102,21 +104,21 @@ impl Partition {
         shared: Arc<LogShared>,
         shard: Arc<ShardHandle>,
         slot: Slot,
-        terms: Arc<Terms>,
+        terms: Arc<RetentionContext>,
         compactor: Arc<Compactor>,
         engine: Weak<dyn Reopen>,
     ) -> Partition {
         let inner = Inner {
             name: shared.name.clone(),
             topic_id: shared.topic_id,
-            place: Place::new(shared),
+            place: LogCell::new(shared),
             engine,
             shard,
             slot,
             closed: AtomicBool::new(false),
             terms,
             compactor,
-            compaction: Latch::default(),
+            compaction: StatusCell::default(),
         };
         Partition { inner: Arc::new(inner) }
     }
@@ -221,7 +223,7 @@ impl Partition {
         let log = self.log()?;
         let (bytes, origin) = self.checked(&log, batches, origin)?;
         let (promise, pending) = pending(self.inner.shard.engine);
-        self.enqueue(bytes, origin, durability, Reply::One(promise), Asker::of_thread())
+        self.enqueue(bytes, origin, durability, Reply::One(promise), WaitMode::of_thread())
             .map_err(|_| self.busy())?;
         Ok(pending)
     }
@@ -241,7 +243,7 @@ impl Partition {
         let (bytes, origin) = self.checked(&log, batches.into(), leader(options))?;
         let queue = Arc::clone(queue);
         let reply = Reply::queue(self.inner.shard.engine, queue, token);
-        self.enqueue(bytes, origin, options.durability, reply, Asker::of_thread())
+        self.enqueue(bytes, origin, options.durability, reply, WaitMode::of_thread())
             .map_err(|reply| self.refused(reply))
     }
 
@@ -272,7 +274,7 @@ impl Partition {
         let log = self.log()?;
         let (bytes, origin) = self.marker(&log, marker, options)?;
         let (promise, pending) = pending(self.inner.shard.engine);
-        self.enqueue(bytes, origin, options.durability, Reply::One(promise), Asker::of_thread())
+        self.enqueue(bytes, origin, options.durability, Reply::One(promise), WaitMode::of_thread())
             .map_err(|_| self.busy())?;
         Ok(pending)
     }
@@ -296,14 +298,14 @@ impl Partition {
         from: Offset,
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>> {
-        self.log()?.aborted(from.0, to.0, Patience::Long)
+        self.log()?.aborted(from.0, to.0, Blocking::Long)
     }
 
     /// What consumers of committed transactions may read up to: the high watermark, or where the first
     /// transaction begins that is not decided below it.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
-        self.look(|log| Offset(log.offsets.last_stable()), |d| d.stat.last_stable_offset)
+        self.peek(|log| Offset(log.offsets.last_stable()), |d| d.stat.last_stable_offset)
     }
 
     /// Makes everything appended so far durable and waits for it. Returns the durable offset.
@@ -328,7 +330,7 @@ impl Partition {
     /// [`Error::OffsetOutOfRange`], [`Error::Damaged`] if the first batch is not whole,
     /// [`Error::TooManyOpenFiles`], [`Error::Io`].
     pub fn fetch(&self, offset: Offset, options: &FetchOptions) -> Result<Lease> {
-        self.log()?.fetch(offset.0, options, Patience::Long)
+        self.log()?.fetch(offset.0, options, Blocking::Long)
     }
 
     /// Answers Kafka's ListOffsets. `None` if no record that the isolation lets be read fits.
@@ -346,32 +348,32 @@ impl Partition {
     /// First offset that can be read.
     #[must_use]
     pub fn log_start_offset(&self) -> Offset {
-        self.look(|log| Offset(log.offsets.log_start()), |d| d.stat.log_start_offset)
+        self.peek(|log| Offset(log.offsets.log_start()), |d| d.stat.log_start_offset)
     }
 
     /// What consumers may read up to.
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
-        self.look(|log| Offset(log.offsets.high_watermark()), |d| d.stat.high_watermark)
+        self.peek(|log| Offset(log.offsets.high_watermark()), |d| d.stat.high_watermark)
     }
 
     /// The next record's offset.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
-        self.look(|log| Offset(log.offsets.log_end()), |d| d.stat.log_end_offset)
+        self.peek(|log| Offset(log.offsets.log_end()), |d| d.stat.log_end_offset)
     }
 
     /// Everything below is on disk.
     #[must_use]
     pub fn durable_offset(&self) -> Offset {
-        self.look(|log| Offset(log.offsets.durable()), |d| d.stat.durable_offset)
+        self.peek(|log| Offset(log.offsets.durable()), |d| d.stat.durable_offset)
     }
 
     /// Moves the high watermark up, at most to the log end offset. Returns where it is now. For
     /// partitions whose [`crate::HighWatermark`] is set by the host.
     pub fn set_high_watermark(&self, offset: Offset) -> Offset {
         let open = |log: &LogShared| Offset(log.set_high_watermark(offset.0));
-        self.look(open, |dormant| dormant.raise_high_watermark(offset))
+        self.peek(open, |dormant| dormant.raise_high_watermark(offset))
     }
 
     /// Notes that a leader of this epoch begins at the log end, and gives the log end. Appends with an older epoch are fenced from now on.
@@ -390,20 +392,20 @@ impl Partition {
         let raise = |dormant: &mut Dormant| {
             dormant.leader_epoch = dormant.leader_epoch.max(epoch.0);
         };
-        self.look(|log| log.leader_epoch.raise(epoch.0), raise);
+        self.peek(|log| log.leader_epoch.raise(epoch.0), raise);
     }
 
     /// The latest leader epoch that has appended, or that [`Partition::begin_epoch`] has noted; `None` before the first.
     #[must_use]
     pub fn leader_epoch(&self) -> Option<LeaderEpoch> {
-        self.look(|log| log.epochs.load().latest(), |d| d.latest_epoch).map(LeaderEpoch)
+        self.peek(|log| log.epochs.load().latest(), |d| d.latest_epoch).map(LeaderEpoch)
     }
 
     /// Leader epochs with the offset each began at. Those of a parked partition are on disk: if they cannot
     /// be read, an error is logged, and this and the next two calls know of none.
     #[must_use]
     pub fn leader_epochs(&self) -> Vec<(LeaderEpoch, Offset)> {
-        self.look_at_epochs(|epochs, _| {
+        self.with_epochs(|epochs, _| {
             epochs.entries().iter().map(|(e, o)| (LeaderEpoch(*e), Offset(*o))).collect()
         })
     }
@@ -411,14 +413,14 @@ impl Partition {
     /// The epoch of the record at `offset`.
     #[must_use]
     pub fn leader_epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
-        self.look_at_epochs(|epochs, _| epochs.at(offset.0)).map(LeaderEpoch)
+        self.with_epochs(|epochs, _| epochs.at(offset.0)).map(LeaderEpoch)
     }
 
     /// The largest epoch at or below `epoch`, and the offset where it ends: where a follower that
     /// was at `epoch` has to truncate. `None` if the epoch is later than any seen.
     #[must_use]
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        let found = self.look_at_epochs(|epochs, end| epochs.end_offset_for(epoch.0, end));
+        let found = self.with_epochs(|epochs, end| epochs.end_offset_for(epoch.0, end));
         found.map(|(epoch, end)| (LeaderEpoch(epoch), Offset(end)))
     }
 
@@ -511,13 +513,13 @@ impl Partition {
     #[must_use]
     pub fn damaged_ranges(&self) -> Vec<DamagedRange> {
         // While there is any it is not parked.
-        self.look(LogShared::damaged_ranges, |_| Vec::new())
+        self.peek(LogShared::damaged_ranges, |_| Vec::new())
     }
 
     /// Sizes and offsets.
     #[must_use]
     pub fn stat(&self) -> PartitionStat {
-        self.look(PartitionStat::of, |dormant| dormant.stat)
+        self.peek(PartitionStat::of, |dormant| dormant.stat)
     }
 
     /// Writes what a close leaves, to be synced together with others. Appends are refused from then on.
@@ -550,7 +552,7 @@ impl Partition {
         ended
     }
 
-    pub(crate) fn terms(&self) -> &Arc<Terms> {
+    pub(crate) fn terms(&self) -> &Arc<RetentionContext> {
         &self.inner.terms
     }
 
@@ -560,7 +562,7 @@ impl Partition {
         work: impl FnOnce(&mut Log) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let _log = self.log()?;
-        self.on_log_for(Asker::GoesOn, work)
+        self.on_log_for(WaitMode::GoesOn, work)
     }
 
     /// As [`Partition::on_log`], and on this thread if the shard sleeps: for short work.
@@ -569,7 +571,7 @@ impl Partition {
         work: impl FnOnce(&mut Log) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let _log = self.log()?;
-        self.on_log_for(Asker::Waits, work)
+        self.on_log_for(WaitMode::Waits, work)
     }
 
     /// As [`Partition::on_log`], for what the engine does by itself.
@@ -577,15 +579,15 @@ impl Partition {
         &self,
         work: impl FnOnce(&mut Log) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        self.on_log_for(Asker::GoesOn, work)
+        self.on_log_for(WaitMode::GoesOn, work)
     }
 
     fn on_log_for<T: Send + 'static>(
         &self,
-        asker: Asker,
+        wait_mode: WaitMode,
         work: impl FnOnce(&mut Log) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        self.ask_for(asker, |slot, promise: Promise<T>| {
+        self.ask_for(wait_mode, |slot, promise: Promise<T>| {
             Message::With(slot, Box::new(move |log| promise.answer(work(log))))
         })
     }
@@ -608,18 +610,18 @@ impl Partition {
     }
 
     fn ask_aside<T>(&self, message: impl FnOnce(Slot, Promise<T>) -> Message) -> Result<T> {
-        self.ask_for(Asker::GoesOn, message)
+        self.ask_for(WaitMode::GoesOn, message)
     }
 
     fn ask_for<T>(
         &self,
-        asker: Asker,
+        wait_mode: WaitMode,
         message: impl FnOnce(Slot, Promise<T>) -> Message,
     ) -> Result<T> {
         self.check_may_wait()?;
         let _log = self.log_aside()?;
         let (promise, pending) = pending(self.inner.shard.engine);
-        self.inner.shard.ask(asker, message(self.inner.slot, promise), pending)
+        self.inner.shard.ask(wait_mode, message(self.inner.slot, promise), pending)
     }
 
     #[inline]
@@ -668,7 +670,7 @@ impl Partition {
         let (promise, pending) = pending(self.inner.shard.engine);
         let mut reply = Reply::One(promise);
         loop {
-            match self.enqueue(bytes.clone(), origin, durability, reply, Asker::Waits) {
+            match self.enqueue(bytes.clone(), origin, durability, reply, WaitMode::Waits) {
                 Ok(()) => return self.inner.shard.wait(pending),
                 Err(back) => reply = back,
             }
@@ -684,11 +686,11 @@ impl Partition {
         origin: AppendOrigin,
         durability: Durability,
         reply: Reply,
-        asker: Asker,
+        wait_mode: WaitMode,
     ) -> std::result::Result<(), Reply> {
         let reply = AppendReply { reply, durability, bytes: bytes.len() as u64 };
         let request = AppendRequest { bytes, origin, reply };
-        let sent = self.inner.shard.send_append(self.inner.slot, request, asker);
+        let sent = self.inner.shard.send_append(self.inner.slot, request, wait_mode);
         sent.map_err(|back| back.reply.reply)
     }
 

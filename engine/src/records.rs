@@ -173,9 +173,9 @@ impl Lease {
 
 impl LeaseRecords {
     /// Copies the first record alone, if it is in memory and was checked. Many callers want no other one of its batch.
-    fn look_at_first(&mut self) -> Option<StoredRecord> {
+    fn read_first_mapped(&mut self) -> Option<StoredRecord> {
         let mut found = None;
-        self.lease.look_at_first(&mut |header, number, bytes| {
+        self.lease.read_first_mapped(&mut |header, number, bytes| {
             found = StoredRecord::copied(header, number, bytes)
         })?;
         found.inspect(|record| self.lease.from = record.offset.0 + 1)
@@ -249,7 +249,7 @@ impl Iterator for LeaseRecords {
 
     fn next(&mut self) -> Option<Self::Item> {
         if std::mem::take(&mut self.is_new)
-            && let Some(record) = self.look_at_first()
+            && let Some(record) = self.read_first_mapped()
         {
             return Some(Ok(record));
         }
@@ -276,7 +276,7 @@ impl Iterator for LeaseRecords {
 
 /// Where a reader of a partition is.
 #[derive(Debug)]
-struct Place {
+struct ReadPosition {
     next: i64,
     /// Where it ends; `None` before the first fetch, and for one that follows the log.
     end: Option<i64>,
@@ -294,9 +294,9 @@ enum Step {
     End,
 }
 
-impl Place {
-    fn new(from: Offset) -> Place {
-        Place { next: from.0, end: None, lease: None, ahead: 1, is_over: false }
+impl ReadPosition {
+    fn new(from: Offset) -> ReadPosition {
+        ReadPosition { next: from.0, end: None, lease: None, ahead: 1, is_over: false }
     }
 
     fn step(&mut self, follows: bool, fetch: impl Fn(Offset, u64) -> Result<(Lease, i64)>) -> Step {
@@ -355,7 +355,7 @@ impl Place {
 #[derive(Debug)]
 pub struct Records {
     partition: Partition,
-    place: Place,
+    place: ReadPosition,
     isolation: Isolation,
     follows: bool,
 }
@@ -456,7 +456,7 @@ impl Partition {
     /// ```
     #[must_use]
     pub fn records(&self, from: impl Into<Offset>) -> Records {
-        let (partition, place) = (self.clone(), Place::new(from.into()));
+        let (partition, place) = (self.clone(), ReadPosition::new(from.into()));
         Records { partition, place, isolation: Isolation::ReadCommitted, follows: false }
     }
 }
@@ -482,7 +482,7 @@ impl Records {
     }
 
     /// The first record, if it is in memory: who wants no more needs no fetch.
-    fn look_up_first(&mut self) -> Option<StoredRecord> {
+    fn read_first_in_memory(&mut self) -> Option<StoredRecord> {
         if self.place.ahead > 1 {
             return None;
         }
@@ -498,7 +498,7 @@ impl Iterator for Records {
 
     fn next(&mut self) -> Option<Self::Item> {
         let isolation = self.isolation;
-        if let Some(record) = self.look_up_first() {
+        if let Some(record) = self.read_first_in_memory() {
             return Some(Ok(record));
         }
         loop {
@@ -531,7 +531,7 @@ impl Iterator for Records {
 /// [`Records`] does.
 pub struct ViewRecords<'a> {
     partition: &'a PartitionView,
-    place: Place,
+    place: ReadPosition,
 }
 
 impl std::fmt::Debug for ViewRecords<'_> {
@@ -546,7 +546,7 @@ impl PartitionView {
     /// transactions were aborted: their records are there.
     #[must_use]
     pub fn records(&self, from: impl Into<Offset>) -> ViewRecords<'_> {
-        ViewRecords { partition: self, place: Place::new(from.into()) }
+        ViewRecords { partition: self, place: ReadPosition::new(from.into()) }
     }
 }
 

@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-use crate::compaction::Owner;
+use crate::compaction::CompactionTarget;
 use crate::error::{Error, Result};
 use crate::memory;
 use crate::partition::Partition;
@@ -169,9 +169,9 @@ impl Registry {
     }
 
     /// Looks at each partition, by name. None can be made or deleted meanwhile.
-    pub(crate) fn for_each(&self, look: impl FnMut(&Entry)) {
+    pub(crate) fn for_each(&self, visit: impl FnMut(&Entry)) {
         let entries = self.entries.read();
-        entries.values().map(Arc::as_ref).for_each(look);
+        entries.values().map(Arc::as_ref).for_each(visit);
     }
 
     /// Gives all partitions to `read`. None can be made or deleted meanwhile.
@@ -200,14 +200,14 @@ impl Registry {
     }
 
     /// Open partitions that are compacted.
-    pub(crate) fn owners(&self) -> Vec<Box<dyn Owner>> {
+    pub(crate) fn owners(&self) -> Vec<Box<dyn CompactionTarget>> {
         let entries = self.entries.read();
         let open = entries.values().filter_map(|entry| entry.touched());
         open.filter_map(|partition| {
             let held = partition.held_if_awake()?;
             let compacts = held.shared().config.load().cleanup_policy.compacts();
             let owner = (compacts && partition.compacts_by_itself()).then_some(held)?;
-            Some(Box::new(owner) as Box<dyn Owner>)
+            Some(Box::new(owner) as Box<dyn CompactionTarget>)
         })
         .collect()
     }

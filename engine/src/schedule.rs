@@ -51,7 +51,7 @@ pub(crate) type Work<'a> = &'a dyn Fn(Job) -> Option<Duration>;
 /// Jobs that are done one after the other.
 pub(crate) struct Schedule {
     clock: Arc<dyn Clock>,
-    state: Mutex<State>,
+    state: Mutex<ScheduleState>,
     changed: Condvar,
     thread: Mutex<Option<JoinHandle<()>>>,
     /// Called when a job becomes due earlier than all others: wakes the host that runs the schedule.
@@ -59,14 +59,14 @@ pub(crate) struct Schedule {
 }
 
 #[derive(Default)]
-struct State {
+struct ScheduleState {
     due: BTreeMap<Job, Duration>,
     stopping: bool,
     /// A simulation runs the jobs: there is no thread, and rests take no time.
     is_simulated: bool,
 }
 
-impl State {
+impl ScheduleState {
     /// When the first job is due.
     fn next(&self) -> Option<Duration> {
         self.due.values().min().copied()
@@ -98,7 +98,7 @@ impl Schedule {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, ScheduleState> {
         self.state.lock()
     }
 
@@ -183,7 +183,7 @@ impl Schedule {
 
     /// Waits that long; false if it is time to stop.
     pub(crate) fn rest(&self, time: Duration) -> bool {
-        let stops = |state: &mut State| !state.stopping && !state.is_simulated;
+        let stops = |state: &mut ScheduleState| !state.stopping && !state.is_simulated;
         let waited = self.changed.wait_timeout_while(self.lock(), time, stops);
         !waited.stopping
     }

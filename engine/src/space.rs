@@ -13,10 +13,10 @@
 
 #![forbid(unsafe_code)]
 
+use crate::dir_fence::DirFence;
 use crate::error::{Error, Result};
 use crate::events::{EventKind, Events};
 use crate::io::{Clock, Disk, FileRef, OpenMode};
-use crate::owner::Owner;
 use crate::snapshot::{Rewrites, WriteBarrier};
 use crate::sync::Mutex;
 use crate::topic::TopicPartition;
@@ -31,12 +31,12 @@ use std::time::Duration;
 pub(crate) const RESERVE_FILE: &str = "loglane-reserve";
 
 /// Bytes appended between two looks at the free space.
-const LOOK_BYTES: u64 = 4 << 20;
+const CHECK_BYTES: u64 = 4 << 20;
 /// How often a full disk is looked at again.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Retention looks at partitions over a limit of size once they have sealed this much. Less can wait for its next round, and a
 /// program that has just stored a few records can still pin them.
-const WORTH_A_LOOK_BYTES: u64 = if cfg!(test) { 1 } else { 1 << 20 };
+const RECHECK_BYTES_MIN: u64 = if cfg!(test) { 1 } else { 1 << 20 };
 /// Space is short when so many times what stops appends is left.
 const EARLY: u64 = 4;
 /// A reserve is at most this part of what is free when it is taken.
@@ -60,8 +60,8 @@ pub(crate) struct Space {
     low: AtomicBool,
     /// Called when that begins.
     on_low: OnceLock<Box<dyn Fn() + Send + Sync>>,
-    since_look: AtomicU64,
-    state: Mutex<State>,
+    since_check: AtomicU64,
+    state: Mutex<SpaceState>,
     /// Partitions that have rolled, and are over a limit of their size.
     oversized: Mutex<BTreeSet<TopicPartition>>,
     /// Bytes that they have sealed since somebody was told.
@@ -73,16 +73,16 @@ pub(crate) struct Space {
     /// What happens to the directory and its partitions: here, since all of them know its space.
     pub(crate) events: Arc<Events>,
     /// Whether the directory is still the engine's.
-    pub(crate) owner: Arc<Owner>,
+    pub(crate) dir_fence: Arc<DirFence>,
     /// Keeps the offsets of all logs from moving while a snapshot reads them.
     pub(crate) barrier: WriteBarrier,
     /// What has changed records since the first snapshot.
     pub(crate) rewrites: Rewrites,
 }
 
-struct State {
+struct SpaceState {
     reserve: Option<FileRef>,
-    next_look: Duration,
+    next_check: Duration,
 }
 
 impl Space {
@@ -110,12 +110,12 @@ impl Space {
     /// For readers: holds nothing back.
     pub(crate) fn unwatched(disk: Arc<dyn Disk>, clock: Arc<dyn Clock>, dir: &Path) -> Space {
         let events = Arc::new(Events::new(Arc::clone(&clock)));
-        let owner = Arc::new(Owner::new(&disk, &clock, &events, dir));
+        let dir_fence = Arc::new(DirFence::new(&disk, &clock, &events, dir));
         Space {
             disk,
             clock,
             events,
-            owner,
+            dir_fence,
             barrier: WriteBarrier::default(),
             rewrites: Rewrites::default(),
             dir: dir.to_owned(),
@@ -125,8 +125,8 @@ impl Space {
             is_counted: AtomicBool::new(false),
             low: AtomicBool::new(false),
             on_low: OnceLock::new(),
-            since_look: AtomicU64::new(0),
-            state: Mutex::new(State { reserve: None, next_look: Duration::ZERO }),
+            since_check: AtomicU64::new(0),
+            state: Mutex::new(SpaceState { reserve: None, next_check: Duration::ZERO }),
             oversized: Mutex::default(),
             oversized_bytes: AtomicU64::new(0),
             on_oversized: OnceLock::new(),
@@ -145,21 +145,21 @@ impl Space {
 
     /// Appends are refused when less is free beside the reserve.
     fn low_bytes(&self) -> u64 {
-        (self.reserve_bytes() / 4).min(2 * LOOK_BYTES)
+        (self.reserve_bytes() / 4).min(2 * CHECK_BYTES)
     }
 
     /// True if `bytes` more may be appended.
     pub(crate) fn admits(&self, bytes: u64) -> bool {
-        if self.owner.is_lost() {
+        if self.dir_fence.is_lost() {
             return false;
         }
         if self.wanted_bytes == 0 {
             return true;
         }
         let full = self.full.load(Ordering::Relaxed);
-        let since = self.since_look.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        if full || since >= LOOK_BYTES.min(self.low_bytes()) {
-            self.look(bytes);
+        let since = self.since_check.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        if full || since >= CHECK_BYTES.min(self.low_bytes()) {
+            self.check_free_space(bytes);
         }
         !self.full.load(Ordering::Relaxed)
     }
@@ -189,7 +189,7 @@ impl Space {
         let Some(hook) = self.on_oversized.get() else { return };
         self.oversized.lock().insert(partition.clone());
         let waiting = self.oversized_bytes.fetch_add(sealed_bytes, Ordering::Relaxed);
-        if waiting + sealed_bytes >= WORTH_A_LOOK_BYTES {
+        if waiting + sealed_bytes >= RECHECK_BYTES_MIN {
             self.oversized_bytes.store(0, Ordering::Relaxed);
             hook();
         }
@@ -214,8 +214,8 @@ impl Space {
     /// True while space is short. Looks, so that it ends when somebody else has made room.
     pub(crate) fn is_low(&self) -> bool {
         if self.wanted_bytes > 0 {
-            self.look(0);
-        } else if self.disk.free_bytes(&self.dir).is_ok_and(|free| free > LOOK_BYTES) {
+            self.check_free_space(0);
+        } else if self.disk.free_bytes(&self.dir).is_ok_and(|free| free > CHECK_BYTES) {
             self.set_low(false);
         }
         self.low.load(Ordering::Relaxed)
@@ -237,16 +237,16 @@ impl Space {
     }
 
     /// Compares the free space with what must stay.
-    fn look(&self, bytes: u64) {
+    fn check_free_space(&self, bytes: u64) {
         let full = self.full.load(Ordering::Relaxed);
         let mut state = self.state.lock();
         let now = self.clock.monotonic();
-        if full && now < state.next_look {
+        if full && now < state.next_check {
             return;
         }
-        state.next_look = now + LOOK_EVERY;
+        state.next_check = now + POLL_INTERVAL;
         drop(state);
-        self.since_look.store(0, Ordering::Relaxed);
+        self.since_check.store(0, Ordering::Relaxed);
         let Ok(free) = self.free_bytes() else { return };
         let held = if full { 0 } else { self.reserve_bytes() };
         let part = self.part_of(free + held);
@@ -335,7 +335,7 @@ impl Space {
 
     /// The error of a refused append.
     pub(crate) fn error(&self) -> Error {
-        self.owner.check().err().unwrap_or_else(|| Error::NoSpace { path: self.dir.clone() })
+        self.dir_fence.check().err().unwrap_or_else(|| Error::NoSpace { path: self.dir.clone() })
     }
 }
 
@@ -381,7 +381,7 @@ mod tests {
             let free = disk.free_bytes(dir).unwrap();
             assert!((4 * MIB..7 * MIB).contains(&free), "{free} bytes are left to make room in");
             disk.remove_file(&dir.join("x")).unwrap();
-            world.clock().advance(2 * LOOK_EVERY);
+            world.clock().advance(2 * POLL_INTERVAL);
             assert!(space.admits(MIB), "there is space again");
             space.close().unwrap();
         }
@@ -406,7 +406,7 @@ mod tests {
             assert!(!space.admits(1), "the disk is full");
             assert!(space.is_low());
             disk.remove_file(&dir.join("most")).unwrap();
-            world.clock().advance(2 * LOOK_EVERY);
+            world.clock().advance(2 * POLL_INTERVAL);
             assert!(space.admits(MIB), "there is space again");
             let mut written = 0;
             while space.admits(MIB) {

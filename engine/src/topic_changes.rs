@@ -43,7 +43,7 @@ const NAME_AT: usize = 44;
 /// finds out that a topic came or went meanwhile.
 const COUNT_AT: usize = BYTES - 8;
 /// How often a reader lists the partitions again because topics came or went.
-const LOOKS: usize = 20;
+const ATTEMPTS_MAX: usize = 20;
 /// So many changes are never under way at once.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
@@ -146,16 +146,16 @@ fn intents(bytes: &[u8]) -> Vec<Intent> {
 }
 
 /// Partitions that are being made or deleted, or that the next open after a crash removes.
-pub(crate) struct Passing(Vec<Intent>);
+pub(crate) struct TransientPartitions(Vec<Intent>);
 
-impl Passing {
+impl TransientPartitions {
     /// True if a partition is not there yet, or not any more, though its folder is.
     pub(crate) fn has(&self, disk: &dyn Disk, folder: &Path, name: &TopicPartition) -> bool {
         // What cannot be read is told by who opens it.
         self.try_has(disk, folder, name).unwrap_or(false)
     }
 
-    /// As [`Passing::has`], for who must not take a partition for whole that cannot be read.
+    /// As [`TransientPartitions::has`], for who must not take a partition for whole that cannot be read.
     pub(crate) fn try_has(
         &self,
         disk: &dyn Disk,
@@ -175,17 +175,17 @@ pub(crate) fn passing<T>(
     disk: &dyn Disk,
     dir: &Path,
     list: impl Fn() -> Result<T>,
-) -> Result<(T, Passing)> {
+) -> Result<(T, TransientPartitions)> {
     let mut before = read(disk, dir)?;
-    for _ in 0..LOOKS {
+    for _ in 0..ATTEMPTS_MAX {
         let listed = list()?;
         let after = read(disk, dir)?;
         if before == after {
-            return Ok((listed, Passing(intents(&after))));
+            return Ok((listed, TransientPartitions(intents(&after))));
         }
         before = after;
     }
-    Ok((list()?, Passing(intents(&before))))
+    Ok((list()?, TransientPartitions(intents(&before))))
 }
 
 /// Brings changes that a crash has interrupted to an end, and removes the file. Gives the changes.
@@ -256,12 +256,12 @@ fn sync(disk: &dyn Disk, dir: &Path) -> Result<()> {
 pub(crate) struct TopicChanges {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    state: Mutex<State>,
+    state: Mutex<IntentLog>,
     ended: Condvar,
 }
 
 #[derive(Default)]
-struct State {
+struct IntentLog {
     /// Topics that are being changed.
     topics: BTreeSet<String>,
     file: Option<FileRef>,
@@ -281,7 +281,7 @@ impl TopicChanges {
 
     /// Begins to change a topic. Waits until another change of it is over.
     pub(crate) fn begin(&self, topic: &str) -> TopicChange<'_> {
-        let is_taken = |state: &mut State| state.topics.contains(topic);
+        let is_taken = |state: &mut IntentLog| state.topics.contains(topic);
         let mut state = self.ended.wait_while(self.state(), is_taken);
         state.topics.insert(topic.to_owned());
         TopicChange { changes: self, topic: topic.to_owned(), sector: None }
@@ -301,7 +301,7 @@ impl TopicChanges {
         finish(self.disk.as_ref(), &self.dir).map(drop)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, IntentLog> {
         self.state.lock()
     }
 }
@@ -389,7 +389,7 @@ impl TopicChange<'_> {
 
 impl TopicChanges {
     /// Writes a sector, on disk when this returns.
-    fn write(&self, state: &mut State, sector: usize, bytes: &[u8]) -> Result<()> {
+    fn write(&self, state: &mut IntentLog, sector: usize, bytes: &[u8]) -> Result<()> {
         let Some(file) = &state.file else { return Ok(()) };
         let written = file.write_all_at(bytes, (sector * BYTES) as u64);
         let synced = written.and_then(|()| match planted(Bug::TopicIntentUnsynced) {
@@ -401,7 +401,7 @@ impl TopicChanges {
     }
 
     /// Puts a file with the intents that stand in the place of the one before.
-    fn begin_anew(&self, state: &mut State) -> Result<()> {
+    fn begin_anew(&self, state: &mut IntentLog) -> Result<()> {
         let path = self.dir.join(TOPICS_FILE);
         let fresh = path.with_extension("tmp");
         let failed = |op: &'static str| {

@@ -51,7 +51,7 @@ mod tests {
     use std::fs;
 
     /// Removes a file of that many steps; gives the sizes it had at each rest.
-    fn sizes(steps: u64, link: bool, patience: usize) -> (Vec<u64>, tempfile::TempDir) {
+    fn sizes(steps: u64, link: bool, blocking: usize) -> (Vec<u64>, tempfile::TempDir) {
         let dir = tempfile::tempdir().unwrap();
         let disk = open(dir.path(), BackendChoice::Plain).unwrap();
         let path = dir.path().join("a.deleted");
@@ -62,7 +62,7 @@ mod tests {
         let mut sizes = Vec::new();
         let rest = |_| {
             sizes.push(fs::metadata(&path).unwrap().len() / STEP_BYTES);
-            sizes.len() < patience
+            sizes.len() < blocking
         };
         unlink(disk.as_ref(), &SystemClock::new(), &path, rest).unwrap();
         assert!(!path.exists());

@@ -5,8 +5,8 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `around.rs` | what the directory says beside its partitions |
-//! | `look.rs` | one look at a partition, taken again if the writer came between |
+//! | `dir_state.rs` | what the directory says beside its partitions |
+//! | `snapshot.rs` | one look at a partition, taken again if the writer came between |
 //! | `overlay.rs` `changed.rs` | a partition's directory, and files in it, with changes in memory |
 //! | `follow.rs` | what was written since |
 //! | `cursors.rs` | committed offsets of consumer groups |
@@ -14,29 +14,29 @@
 
 #![forbid(unsafe_code)]
 
-mod around;
 mod changed;
 mod cursors;
+mod dir_state;
 mod follow;
-mod look;
 mod next_open;
 mod overlay;
+mod snapshot;
 
 use crate::config::{HighWatermark, PartitionConfig};
 use crate::error::{Error, Result};
 #[cfg(test)]
 use crate::io::{Clock, Disk};
-use crate::log::{FetchOptions, Isolation, Lease, ListedOffset, LogShared, OffsetQuery, Patience};
+use crate::log::{Blocking, FetchOptions, Isolation, Lease, ListedOffset, LogShared, OffsetQuery};
 use crate::offset::{LeaderEpoch, Offset};
 use crate::recovery::RecoveryReport;
-use crate::retention::{Explanation, Place, explain};
+use crate::retention::{Explanation, TopicIdPartition, explain};
 use crate::segment::DamagedRange;
 use crate::sync::Mutex;
 use crate::topic::TopicPartition;
-pub(crate) use around::{Around, CutMark};
-pub(crate) use look::{Seen, Source};
+pub(crate) use dir_state::{CutMark, DirState};
 pub(crate) use next_open::{NextOpen, NextOpens};
 pub(crate) use overlay::is_passing;
+pub(crate) use snapshot::{LogSnapshot, Source};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -67,7 +67,7 @@ pub struct PartitionView {
     dir: PathBuf,
     source: Arc<Source>,
     /// Another look takes its place when files of this one are gone.
-    seen: Mutex<Arc<Seen>>,
+    seen: Mutex<Arc<LogSnapshot>>,
     report: RecoveryReport,
     /// As the checkpoint file says.
     high_watermark: i64,
@@ -108,10 +108,10 @@ impl View {
     fn open_on(source: Source, wanted: impl Fn(&TopicPartition) -> bool) -> Result<View> {
         let source = Arc::new(source);
         let writer_is_live = (source.is_live)();
-        let around = source.around()?;
+        let dir_state = source.dir_state()?;
         let (mut partitions, mut failed) = (BTreeMap::new(), BTreeMap::new());
-        for (name, dir) in around.partitions.iter().filter(|(name, _)| wanted(name)) {
-            let seen = match source.look(name, dir, None) {
+        for (name, dir) in dir_state.partitions.iter().filter(|(name, _)| wanted(name)) {
+            let seen = match source.snapshot(name, dir, None) {
                 Ok(seen) => seen,
                 // Deleted since it was listed.
                 Err(Error::NotFound { .. }) => continue,
@@ -128,7 +128,7 @@ impl View {
                 source: Arc::clone(&source),
                 report: seen.report.clone(),
                 seen: Mutex::new(seen),
-                high_watermark: around.checkpoints(name).high_watermark,
+                high_watermark: dir_state.checkpoints(name).high_watermark,
             };
             partitions.insert(name.clone(), view);
         }
@@ -137,7 +137,7 @@ impl View {
         {
             return Err(error);
         }
-        Ok(View { source, partitions, failed, writer_is_live, is_clean: around.is_clean })
+        Ok(View { source, partitions, failed, writer_is_live, is_clean: dir_state.is_clean })
     }
 
     /// The data directory.
@@ -282,7 +282,7 @@ impl PartitionView {
     pub fn explain(&self) -> Result<Explanation> {
         let config = self.config();
         let now_ms = self.source.clock.now_ms();
-        let place = Place { name: self.name(), topic_id: self.topic_id() };
+        let place = TopicIdPartition { name: self.name(), topic_id: self.topic_id() };
         let set_by_host = config.high_watermark == HighWatermark::SetByHost;
         let high_watermark = set_by_host.then_some(self.high_watermark);
         let pins = self.source.terms().pins.list(place, now_ms);
@@ -300,7 +300,7 @@ impl PartitionView {
         check_isolation(options.isolation)?;
         self.read(|seen| {
             keep_open(&seen.shared, offset.0);
-            seen.shared.fetch(offset.0, options, Patience::Long)
+            seen.shared.fetch(offset.0, options, Blocking::Long)
         })
     }
 
@@ -320,21 +320,21 @@ impl PartitionView {
     fn refresh(&mut self) -> Result<()> {
         let seen = self.seen();
         if !seen.catch_up(&self.source)? {
-            self.look_again(&seen, None)?;
+            self.renew_snapshot(&seen, None)?;
             self.report = self.seen().report.clone();
         }
         Ok(())
     }
 
-    fn seen(&self) -> Arc<Seen> {
+    fn seen(&self) -> Arc<LogSnapshot> {
         Arc::clone(&self.seen.lock())
     }
 
     /// Looks again, unless another thread has since `old` was seen.
-    fn look_again(&self, old: &Arc<Seen>, end_max: Option<i64>) -> Result<()> {
+    fn renew_snapshot(&self, old: &Arc<LogSnapshot>, end_max: Option<i64>) -> Result<()> {
         let mut seen = self.seen.lock();
         if Arc::ptr_eq(&seen, old) {
-            let new = self.source.look(&self.name, &self.dir, end_max)?;
+            let new = self.source.snapshot(&self.name, &self.dir, end_max)?;
             if new.shared.topic_id != old.shared.topic_id {
                 let name = &self.name;
                 let what = format!("partition {name}, whose topic was deleted and made anew,");
@@ -347,7 +347,7 @@ impl PartitionView {
 
     /// Reads from what was seen, and once more from what is there now if a file is gone or the log was
     /// truncated. The end stays where it was, until the next refresh.
-    fn read<T>(&self, read: impl Fn(&Seen) -> Result<T>) -> Result<T> {
+    fn read<T>(&self, read: impl Fn(&LogSnapshot) -> Result<T>) -> Result<T> {
         let mut damage = None;
         for _ in 0..READS {
             let seen = self.seen();
@@ -364,7 +364,7 @@ impl PartitionView {
                 found if holds => return found,
                 _ => {}
             }
-            self.look_again(&seen, Some(seen.shared.offsets.log_end()))?;
+            self.renew_snapshot(&seen, Some(seen.shared.offsets.log_end()))?;
         }
         read(&self.seen())
     }

@@ -277,7 +277,7 @@ impl Compaction {
         let keys = (self.bytes / record_bytes as u64 * self.live_percent / 100).max(1);
         let (mut builder, mut done) = (BatchBuilder::new(self.codec), Vec::new());
         let mut value: Vec<u8> = (0..=250).cycle().take(record_bytes).collect();
-        let (mut number, mut bytes, mut under_way) = (0_u64, 0, 0);
+        let (mut number, mut bytes, mut in_flight) = (0_u64, 0, 0);
         while bytes < self.bytes {
             while builder.estimated_bytes() < self.batch_bytes {
                 // Spread over the log: the newer a batch, the more of it stays.
@@ -298,20 +298,20 @@ impl Compaction {
                     Err(Error::Busy { .. }) => {}
                     Err(error) => return Err(error.into()),
                 }
-                under_way -= queue.wait(&mut done, Duration::from_secs(1));
+                in_flight -= queue.wait(&mut done, Duration::from_secs(1));
             }
-            under_way += 1;
+            in_flight += 1;
             bytes += batch.as_ref().len() as u64;
             progress.add(batch.as_ref().len() as u64);
-            if under_way >= IN_FLIGHT {
-                under_way -= queue.wait(&mut done, Duration::from_secs(1));
+            if in_flight >= IN_FLIGHT {
+                in_flight -= queue.wait(&mut done, Duration::from_secs(1));
             }
             for completion in done.drain(..) {
                 completion.result?;
             }
         }
-        while under_way > 0 {
-            under_way -= queue.wait(&mut done, Duration::from_secs(1));
+        while in_flight > 0 {
+            in_flight -= queue.wait(&mut done, Duration::from_secs(1));
         }
         for completion in done.drain(..) {
             completion.result?;

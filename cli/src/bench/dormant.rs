@@ -147,22 +147,22 @@ impl Dormant {
     /// The number of bytes in a second that are appended to these partitions in turn.
     fn rate(&self, partitions: &[Partition], batch: &Bytes) -> Result<f64, Failure> {
         let queue = CompletionQueue::new()?;
-        let (mut done, mut under_way, mut batches) = (Vec::new(), 0, 0_u64);
+        let (mut done, mut in_flight, mut batches) = (Vec::new(), 0, 0_u64);
         let start = Instant::now();
         let mut next = partitions.iter().cycle();
         let is_on = || start.elapsed().as_secs_f64() < self.seconds;
-        while is_on() || under_way > 0 {
+        while is_on() || in_flight > 0 {
             while is_on()
-                && under_way < IN_FLIGHT
+                && in_flight < IN_FLIGHT
                 && let Some(partition) = next.next()
             {
                 match partition.submit(batch.clone(), AppendOptions::default(), &queue, 0) {
-                    Ok(()) => under_way += 1,
+                    Ok(()) => in_flight += 1,
                     Err(loglane::Error::Busy { .. }) => break,
                     Err(error) => return Err(error.into()),
                 }
             }
-            under_way -= queue.wait(&mut done, Duration::from_secs(10));
+            in_flight -= queue.wait(&mut done, Duration::from_secs(10));
             for completion in done.drain(..) {
                 completion.result?;
                 batches += 1;
@@ -207,8 +207,8 @@ impl Parking {
         let files = segment_files(engine.dir())?;
         // These partitions got no appends before, and have only the records with which they were made.
         let mut took = Vec::new();
-        for number in (0..active).map(|i| i * step + 1) {
-            let Ok(partition) = engine.partition("bench", number) else { continue };
+        for partition_index in (0..active).map(|i| i * step + 1) {
+            let Ok(partition) = engine.partition("bench", partition_index) else { continue };
             partition.fetch(Offset(0), &FetchOptions::default())?;
             took.push(partition);
         }
@@ -274,8 +274,8 @@ fn make(dir: &Path, made: &Path, partitions: u32, quiet: bool) -> Result<(), Fai
         .collect();
     let files = files.map_err(failed)?;
     let mut progress = Progress::count(partitions.into(), "partitions", quiet);
-    for number in 1..partitions {
-        let to = made.join(format!("bench-{number}"));
+    for partition_index in 1..partitions {
+        let to = made.join(format!("bench-{partition_index}"));
         fs::create_dir(&to).map_err(failed)?;
         for (name, bytes) in &files {
             fs::write(to.join(name), bytes).map_err(failed)?;

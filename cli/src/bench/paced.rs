@@ -166,16 +166,16 @@ struct Driver {
 impl Driver {
     /// The largest number of appends in a second.
     fn peak(&mut self) -> Result<f64, Failure> {
-        let (mut done, mut under_way, mut count) = (Vec::new(), 0, 0_u32);
+        let (mut done, mut in_flight, mut count) = (Vec::new(), 0, 0_u32);
         let start = Instant::now();
-        while start.elapsed() < ROUND || under_way > 0 {
-            while under_way < PEAK_IN_FLIGHT && start.elapsed() < ROUND && self.submit(0)? {
-                under_way += 1;
+        while start.elapsed() < ROUND || in_flight > 0 {
+            while in_flight < PEAK_IN_FLIGHT && start.elapsed() < ROUND && self.submit(0)? {
+                in_flight += 1;
             }
             self.queue.wait(&mut done, Duration::from_secs(1));
             for completion in done.drain(..) {
                 completion.result?;
-                (under_way, count) = (under_way - 1, count + 1);
+                (in_flight, count) = (in_flight - 1, count + 1);
             }
         }
         Ok(f64::from(count) / start.elapsed().as_secs_f64())

@@ -194,14 +194,14 @@ impl RestartWriter {
         let options = AppendOptions { durability, leader_epoch: None };
         let queue = CompletionQueue::new()?;
         let (mut turn, mut done) = (partitions.iter().cycle(), Vec::new());
-        let (mut under_way, mut bytes, mut answered, mut said) = (0, 0, 0, 0);
+        let (mut in_flight, mut bytes, mut answered, mut said) = (0, 0, 0, 0);
         let mut out = std::io::stdout();
         loop {
-            while under_way < IN_FLIGHT
+            while in_flight < IN_FLIGHT
                 && let Some(partition) = turn.next()
             {
                 match submit(partition, &batch, options, &queue) {
-                    Ok(true) => under_way += 1,
+                    Ok(true) => in_flight += 1,
                     Ok(false) => break,
                     Err(error) => return Err(error),
                 }
@@ -209,7 +209,7 @@ impl RestartWriter {
             queue.wait(&mut done, Duration::from_secs(1));
             for completion in done.drain(..) {
                 completion.result?;
-                under_way -= 1;
+                in_flight -= 1;
                 bytes += batch.len() as u64;
                 answered += records;
             }

@@ -10,9 +10,9 @@ use super::members::Members;
 use super::reader::Reader;
 use super::{Consume, Reading};
 use crate::Global;
+use crate::dir_lock::WaitPolicy;
 use crate::failure::Failure;
-use crate::groups::{Keeper, has_members};
-use crate::turns::Patience;
+use crate::groups::{OffsetWriter, has_members};
 use loglane::{Error, GROUP_NAME_MAX, Offset, PartitionView, TopicPartition, View};
 use loglane_broker::directory::{GroupsView, Lowered, Place, Refusal, RunningBroker};
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ pub(crate) enum Commit {
 /// A commit waits this long for another process that has the directory. After a commit that failed, the next one waits
 /// less.
 const COMMIT_WAIT: Duration = Duration::from_secs(1);
-const COMMIT_WAIT_AGAIN: Duration = Duration::from_millis(200);
+const COMMIT_RETRY_WAIT: Duration = Duration::from_millis(200);
 /// A consumer looks for other consumers of its group this often.
 const BALANCE: Duration = Duration::from_millis(200);
 /// If the group has several consumers, this one commits at least this often while it has nothing to read, because the
@@ -56,7 +56,7 @@ pub(super) struct Group {
     commit: Commit,
     interval: Duration,
     /// The last commit waits this long for the directory.
-    patience: Duration,
+    wait_policy: Duration,
     tells: bool,
     last: Instant,
     committed: BTreeMap<TopicPartition, i64>,
@@ -109,7 +109,7 @@ impl Group {
             dir: view.dir().to_owned(),
             commit: args.commit,
             interval: args.commit_interval_ms,
-            patience: global.wait,
+            wait_policy: global.wait,
             tells: !global.quiet,
             last: Instant::now(),
             committed: BTreeMap::new(),
@@ -195,7 +195,7 @@ impl Group {
         let changed = self.seen.1 != now.1;
         // A consumer that comes or goes moves partitions in several steps. The user is told only the last one.
         if self.seen == now && self.told_of != now {
-            self.tell_share(places);
+            self.report_assignment(places);
             self.told_of.clone_from(&now);
         }
         self.seen = now;
@@ -236,8 +236,8 @@ impl Group {
         for (place, own) in places.iter_mut().zip(own) {
             let is_committed = self.committed.get(&place.name) == Some(&place.next);
             if theirs(place, *own) && is_committed {
-                let number = place.name.partition();
-                self.members.as_ref().map(|members| members.release(number));
+                let partition_index = place.name.partition();
+                self.members.as_ref().map(|members| members.release(partition_index));
                 place.is_own = false;
             }
         }
@@ -258,7 +258,7 @@ impl Group {
         claimed
     }
 
-    fn tell_share(&self, places: &[Reading]) {
+    fn report_assignment(&self, places: &[Reading]) {
         let own: Vec<String> = places
             .iter()
             .filter(|place| place.is_own)
@@ -299,8 +299,8 @@ impl Group {
 
     /// Commits new offsets. If another process has the directory for long, a later commit has them.
     pub(super) fn commit(&mut self, positions: &[(TopicPartition, i64)]) -> Result<(), Failure> {
-        let patience = if self.told { COMMIT_WAIT_AGAIN } else { COMMIT_WAIT };
-        let done = self.try_commit(positions, patience.min(self.patience));
+        let wait_policy = if self.told { COMMIT_RETRY_WAIT } else { COMMIT_WAIT };
+        let done = self.try_commit(positions, wait_policy.min(self.wait_policy));
         self.last = Instant::now();
         match done {
             Err(Failure::Engine(Error::Locked { .. })) => {
@@ -322,7 +322,7 @@ impl Group {
         if self.commit == Commit::None {
             return Ok(());
         }
-        match self.try_commit(positions, self.patience) {
+        match self.try_commit(positions, self.wait_policy) {
             Err(Failure::Engine(error @ Error::Locked { .. })) => {
                 let what = format!("the offsets of group {} are not committed: {error}", self.name);
                 let next = "stop the other process and read again, or wait longer with --wait 10m";
@@ -335,7 +335,7 @@ impl Group {
     fn try_commit(
         &mut self,
         positions: &[(TopicPartition, i64)],
-        patience: Duration,
+        wait_policy: Duration,
     ) -> Result<(), Failure> {
         let new: Vec<&(TopicPartition, i64)> = positions
             .iter()
@@ -346,8 +346,8 @@ impl Group {
         }
         let offsets: Vec<_> =
             new.iter().map(|(name, offset)| (name.clone(), Offset(*offset))).collect();
-        let patience = Patience { longest: patience, tells: false, ends_by_signal: false };
-        Keeper::find(&self.dir, &self.name, &patience)?.commit(&self.name, &offsets)?;
+        let wait_policy = WaitPolicy { longest: wait_policy, tells: false, ends_by_signal: false };
+        OffsetWriter::find(&self.dir, &self.name, &wait_policy)?.commit(&self.name, &offsets)?;
         self.committed.extend(new.into_iter().cloned());
         Ok(())
     }

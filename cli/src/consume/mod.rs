@@ -5,16 +5,16 @@
 //! | `reader.rs` `format.rs` | from a fetch to printed records |
 //! | `group.rs` `members.rs` | a consumer group: its offsets, and who reads what |
 //! | `share.rs` | a worker of a share group, which gets its records from the broker |
-//! | `taken.rs` | what has reached whoever reads the output |
+//! | `delivery.rs` | what has reached whoever reads the output |
 
 #![forbid(unsafe_code)]
 
+mod delivery;
 mod format;
 mod group;
 mod members;
 mod reader;
 mod share;
-mod taken;
 
 use crate::arguments::{duration, escaped};
 use crate::failure::{Exit, Failure};
@@ -22,6 +22,7 @@ use crate::output::Output;
 use crate::progress::Progress;
 use crate::{Global, exit_for, stop, times, topics};
 use clap::Args;
+use delivery::{DeliveryTracker, reader_is_gone};
 use format::{Format, Printer};
 pub(crate) use group::group_name;
 use group::{Commit, Group};
@@ -30,7 +31,6 @@ pub(crate) use members::Members;
 use reader::Reader;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
-use taken::{Taken, reader_is_gone};
 
 /// Without new records a view is refreshed this often.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(50);
@@ -170,7 +170,7 @@ impl Consume {
             stopped_at: None,
             damaged: group.as_ref().is_some_and(|group| group.damaged),
             suspect: None,
-            taken: group.as_ref().map(|_| Taken::default()),
+            taken: group.as_ref().map(|_| DeliveryTracker::default()),
             buffer: Vec::new(),
         };
         let mut places = self.places(&view, group.as_mut(), &mut reader)?;

@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
+use super::delivery::DeliveryTracker;
 use super::format::Printer;
-use super::taken::Taken;
 use crate::failure::Failure;
 use crate::progress::Progress;
 use crate::stop;
@@ -30,7 +30,7 @@ pub(super) struct Reader<'a> {
     /// there is a second try.
     pub(super) suspect: Option<i64>,
     /// For a group: the records that the reader of the output may not have taken yet.
-    pub(super) taken: Option<Taken>,
+    pub(super) taken: Option<DeliveryTracker>,
     pub(super) buffer: Vec<u8>,
 }
 
@@ -89,7 +89,7 @@ impl Reader<'_> {
         found: (u64, String),
     ) -> Result<(), Failure> {
         let (start, end) = (*next, partition.log_end_offset().0);
-        let number = partition.name().partition();
+        let partition_index = partition.name().partition();
         let mut damage: Option<(u64, String)> = None;
         let mut is_told = false;
         let mut walk = match LogWalk::open(path) {
@@ -116,11 +116,13 @@ impl Reader<'_> {
                     }
                     let from = *next;
                     *next = header.next_offset();
-                    match self.batch(number, &batch, start) {
+                    match self.batch(partition_index, &batch, start) {
                         Ok(()) if self.left == 0 => return Ok(()),
                         Ok(()) => {}
-                        Err(Met::Failure(failure)) => return Err(failure),
-                        Err(Met::Fault(fault)) => self.report(path, position, from, *next, &fault),
+                        Err(BatchError::Failure(failure)) => return Err(failure),
+                        Err(BatchError::Fault(fault)) => {
+                            self.report(path, position, from, *next, &fault)
+                        }
                     }
                 }
                 Step::Damage { position, fault, .. } | Step::TornTail { position, fault, .. } => {
@@ -189,8 +191,8 @@ impl Reader<'_> {
                     match self.batch(partition.name().partition(), &batch, start) {
                         Ok(()) if self.left == 0 => return Ok(true),
                         Ok(()) => continue,
-                        Err(Met::Failure(failure)) => return Err(failure),
-                        Err(Met::Fault(fault)) => {
+                        Err(BatchError::Failure(failure)) => return Err(failure),
+                        Err(BatchError::Fault(fault)) => {
                             self.report(path, here, from, *next, &fault);
                             continue;
                         }
@@ -219,20 +221,20 @@ impl Reader<'_> {
     }
 
     /// Prints the records of one batch from `start` on.
-    fn batch(&mut self, partition: u32, batch: &Batch<'_>, start: i64) -> Result<(), Met> {
+    fn batch(&mut self, partition: u32, batch: &Batch<'_>, start: i64) -> Result<(), BatchError> {
         if batch.header().attributes.is_control() {
             return Ok(());
         }
-        let decoded = batch.decode().map_err(|fault| Met::Fault(fault.to_string()))?;
+        let decoded = batch.decode().map_err(|fault| BatchError::Fault(fault.to_string()))?;
         for record in decoded.records() {
-            let record = record.map_err(|fault| Met::Fault(fault.to_string()))?;
+            let record = record.map_err(|fault| BatchError::Fault(fault.to_string()))?;
             if record.offset < start {
                 continue;
             }
             if let Some(taken) = &mut self.taken {
                 taken.begin(partition, record.offset);
             }
-            self.printer.record(partition, &record).map_err(|e| Met::Failure(e.into()))?;
+            self.printer.record(partition, &record).map_err(|e| BatchError::Failure(e.into()))?;
             if let Some(taken) = &mut self.taken {
                 taken.end(self.printer.out);
             }
@@ -281,7 +283,7 @@ impl Reader<'_> {
 }
 
 /// The reason why a batch was not printed to its end.
-enum Met {
+enum BatchError {
     Fault(String),
     Failure(Failure),
 }

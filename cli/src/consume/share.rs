@@ -3,8 +3,8 @@
 #![forbid(unsafe_code)]
 
 use super::Consume;
+use super::delivery::reader_is_gone;
 use super::format::Printer;
-use super::taken::reader_is_gone;
 use crate::failure::{Exit, Failure};
 use crate::{Global, stop};
 use loglane::format::Batches;
@@ -18,10 +18,10 @@ use std::time::{Duration, Instant};
 const PORTION_MAX: i32 = 512;
 const QUICK: Duration = Duration::from_millis(20);
 /// Locks of records that wait for the reader are renewed this often.
-const RENEW_EVERY: Duration = Duration::from_secs(2);
+const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 /// The program ends when it has not reached its group for this long.
-const PATIENCE: Duration = Duration::from_secs(20);
-const AGAIN: Duration = Duration::from_millis(100);
+const GROUP_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// For each partition and offset, the position in the output where the record ends.
 type Printed = BTreeMap<(i32, i64), u64>;
@@ -68,13 +68,13 @@ pub(super) fn run(
         match worker.and_then(|mut worker| work.run(&mut worker)) {
             Ok(printed) => {
                 if work.lag > 0 && !global.quiet {
-                    tell_lag(work.lag, &consume.topic);
+                    report_lag(work.lag, &consume.topic);
                 }
                 return Ok(printed.map(|()| Exit::Done)?);
             }
             Err(error)
                 if error.kind() == ErrorKind::InvalidInput
-                    || work.heard.elapsed() > PATIENCE
+                    || work.heard.elapsed() > GROUP_TIMEOUT
                     || stop::requested() =>
             {
                 let help = match (find(), error.kind()) {
@@ -93,14 +93,14 @@ pub(super) fn run(
                     help,
                 ));
             }
-            Err(_) => std::thread::sleep(AGAIN),
+            Err(_) => std::thread::sleep(RETRY_BACKOFF),
         }
         address = find().unwrap_or(address);
     }
 }
 
 /// Says that the queue is not empty, though this worker has found nothing more.
-fn tell_lag(lag: i64, topic: &str) {
+fn report_lag(lag: i64, topic: &str) {
     let (records, are) = if lag == 1 { ("record", "is") } else { ("records", "are") };
     let _ = writeln!(
         io::stderr(),
@@ -116,10 +116,10 @@ impl Work<'_> {
             let Some(deliveries) =
                 worker.take(portion.min(i32::try_from(self.left).unwrap_or(i32::MAX)))?
             else {
-                if self.heard.elapsed() > PATIENCE {
+                if self.heard.elapsed() > GROUP_TIMEOUT {
                     return Err(io::Error::other("the group gives this worker no partition"));
                 }
-                std::thread::sleep(AGAIN);
+                std::thread::sleep(RETRY_BACKOFF);
                 continue;
             };
             self.heard = Instant::now();
@@ -180,7 +180,7 @@ impl Work<'_> {
         while let Some(last) = printed.values().max() {
             let ends = has_failed || stop::requested() || reader_is_gone();
             let taken = self.printer.out.taken();
-            if taken < *last && !ends && told.elapsed() < RENEW_EVERY {
+            if taken < *last && !ends && told.elapsed() < RENEW_INTERVAL {
                 std::thread::sleep(Duration::from_millis(2));
                 continue;
             }

@@ -10,10 +10,10 @@ mod compacted;
 mod source;
 
 use crate::arguments::bytes;
+use crate::dir_lock::SharedDir;
 use crate::failure::{Exit, Failure};
 use crate::output::{Output, bytes_human};
 use crate::progress::Progress;
-use crate::turns::Turn;
 use crate::{Global, stop, topics};
 use clap::Args;
 use loglane::format::BatchFault;
@@ -61,11 +61,12 @@ fn chunk_bytes(text: &str) -> Result<u64, String> {
 }
 
 fn target(text: &str) -> Result<(String, Option<u32>), String> {
-    let Some((topic, number)) = text.split_once(':') else {
+    let Some((topic, partition_index)) = text.split_once(':') else {
         return topics::topic_name(text).map(|topic| (topic, None));
     };
-    let number = number.parse().map_err(|_| format!("{number:?} is not a partition"))?;
-    topics::topic_name(topic).map(|topic| (topic, Some(number)))
+    let partition_index =
+        partition_index.parse().map_err(|_| format!("{partition_index:?} is not a partition"))?;
+    topics::topic_name(topic).map(|topic| (topic, Some(partition_index)))
 }
 
 /// The progress of the import.
@@ -89,7 +90,7 @@ impl Imported {
 }
 
 /// The result of an import of some bytes.
-enum Ended {
+enum ImportOutcome {
     /// All bytes are imported.
     Whole,
     /// From this byte on there is no whole batch.
@@ -99,13 +100,13 @@ enum Ended {
 }
 
 /// The partition that the import writes to. Other processes can have the directory in between.
-struct Seat<'a> {
+struct Destination<'a> {
     import: &'a Import,
-    turn: Turn,
+    turn: SharedDir,
     partition: Partition,
 }
 
-impl Seat<'_> {
+impl Destination<'_> {
     /// If other processes wait for the directory, lets them have it for a moment.
     fn share(&mut self) -> Result<(), Failure> {
         if !self.turn.is_wanted() {
@@ -125,7 +126,7 @@ impl Import {
         let dir = global.data_dir()?;
         let source = Source::open(&self.file)?;
         stop::listen()?;
-        let turn = Turn::begin(Config::new(&dir), global)?;
+        let turn = SharedDir::begin(Config::new(&dir), global)?;
         let mut done = Imported::default();
         let partition = turn.engine().map(|engine| self.partition(engine)).transpose();
         let (partition, turn) = match partition {
@@ -134,9 +135,9 @@ impl Import {
             Err(failure) => return turn.end().and(Err(failure)),
         };
         let name = partition.name().clone();
-        let mut seat = Seat { import: &self, turn, partition };
+        let mut seat = Destination { import: &self, turn, partition };
         let result = self.all(&mut seat, source, &dir, global, &mut done);
-        let Seat { turn, partition, .. } = seat;
+        let Destination { turn, partition, .. } = seat;
         drop(partition);
         let closed = turn.end();
         if !global.quiet || out.json {
@@ -155,10 +156,11 @@ impl Import {
     }
 
     fn partition(&self, engine: &Engine) -> Result<Partition, Failure> {
-        let (topic, number) = &self.target;
-        let found = engine.partition(topic, number.unwrap_or(0));
+        let (topic, partition_index) = &self.target;
+        let found = engine.partition(topic, partition_index.unwrap_or(0));
         match found {
-            Err(Error::NotFound { .. }) if number.is_none() && engine.topic(topic)?.is_empty() => {}
+            Err(Error::NotFound { .. })
+                if partition_index.is_none() && engine.topic(topic)?.is_empty() => {}
             found => return Ok(found?),
         }
         if let Some(name) = TopicPartition::from_dir_name(topic)
@@ -175,7 +177,7 @@ impl Import {
     /// Imports all bytes. If a signal stops the import, returns the byte at which to go on.
     fn all(
         &self,
-        seat: &mut Seat<'_>,
+        seat: &mut Destination<'_>,
         source: Source,
         dir: &Path,
         global: &Global,
@@ -187,11 +189,11 @@ impl Import {
                 let mut progress = Progress::bytes(Some(left), "imported", global.quiet);
                 let range = self.start_byte..length;
                 match self.range(seat, &file, range, self.start_byte, &mut progress, done)? {
-                    Ended::Rest(position) => {
+                    ImportOutcome::Rest(position) => {
                         Err(self.refused(&seat.partition, &file, position, length, position)?)
                     }
-                    Ended::Stopped(position) => Ok(Some(position)),
-                    Ended::Whole => Ok(None),
+                    ImportOutcome::Stopped(position) => Ok(Some(position)),
+                    ImportOutcome::Whole => Ok(None),
                 }
             }
             Source::Stream(stream) => self.stream(seat, stream, dir, global, done),
@@ -205,24 +207,24 @@ impl Import {
     /// Imports the whole batches of a range. `origin` is the position of the range in the user's input.
     fn range(
         &self,
-        seat: &mut Seat<'_>,
+        seat: &mut Destination<'_>,
         file: &File,
         range: std::ops::Range<u64>,
         origin: u64,
         progress: &mut Progress,
         done: &mut Imported,
-    ) -> Result<Ended, Failure> {
+    ) -> Result<ImportOutcome, Failure> {
         let (mut at, mut chunk_bytes) = (range.start, self.chunk_bytes);
         while at < range.end {
             if stop::requested() {
-                return Ok(Ended::Stopped(at - range.start + origin));
+                return Ok(ImportOutcome::Stopped(at - range.start + origin));
             }
             seat.share()?;
             let partition = &seat.partition;
             let chunk = next_chunk(file, at, range.end, chunk_bytes)
                 .map_err(|e| unreadable(&self.file, &e))?;
             if chunk.length == 0 {
-                return Ok(Ended::Rest(at));
+                return Ok(ImportOutcome::Rest(at));
             }
             match self.append(partition, file, chunk.position, chunk.length) {
                 Ok(info) => done.add(&info, chunk),
@@ -265,12 +267,12 @@ impl Import {
             progress.add(chunk.length);
             at += chunk.length;
         }
-        Ok(Ended::Whole)
+        Ok(ImportOutcome::Whole)
     }
 
     fn stream(
         &self,
-        seat: &mut Seat<'_>,
+        seat: &mut Destination<'_>,
         mut stream: File,
         dir: &Path,
         global: &Global,
@@ -292,9 +294,9 @@ impl Import {
             have += got;
             let ended = self.range(seat, &file, 0..have, origin, &mut progress, done)?;
             let at = match ended {
-                Ended::Stopped(at) => return Ok(Some(at)),
-                Ended::Whole => have,
-                Ended::Rest(at) => at,
+                ImportOutcome::Stopped(at) => return Ok(Some(at)),
+                ImportOutcome::Whole => have,
+                ImportOutcome::Rest(at) => at,
             };
             if got < wanted {
                 if at < have {

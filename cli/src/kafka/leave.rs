@@ -3,9 +3,9 @@
 #![forbid(unsafe_code)]
 
 use crate::Global;
+use crate::dir_lock::{self, WaitPolicy};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
-use crate::turns::{self, Patience};
 use clap::Args;
 use loglane::EngineOptions;
 use serde_json::json;
@@ -31,7 +31,7 @@ impl Leave {
         }
         let options = EngineOptions::from(crate::config(&dir));
         let options = options.cluster_member(true).leave_cluster(true);
-        let engine = turns::open_with(&dir, &options, &Patience::of(global))?;
+        let engine = dir_lock::open_with(&dir, &options, &WaitPolicy::of(global))?;
         let cluster = engine.membership().map(|mark| mark.cluster_id);
         engine.close()?;
         out.item(

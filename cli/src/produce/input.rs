@@ -32,7 +32,7 @@ enum Mark {
 }
 
 /// The encoding of the input, as far as it is known.
-enum Form {
+enum InputEncoding {
     /// There are not enough bytes yet to tell.
     Unknown,
     /// Bytes that stay as they are: UTF-8, or binary data.
@@ -41,7 +41,7 @@ enum Form {
 }
 
 pub(super) struct Input {
-    form: Form,
+    form: InputEncoding,
     /// Encoded bytes of the last read.
     raw: Vec<u8>,
     /// The number of bytes that were read.
@@ -52,8 +52,8 @@ impl Input {
     /// `encoding` is the one that the user has named.
     pub(super) fn new(binary: bool, encoding: Option<&'static Encoding>) -> Input {
         let form = match encoding {
-            _ if binary => Form::Plain,
-            None => Form::Unknown,
+            _ if binary => InputEncoding::Plain,
+            None => InputEncoding::Unknown,
             Some(encoding) => encoded(encoding),
         };
         Input { form, raw: Vec::new(), read: 0 }
@@ -61,7 +61,7 @@ impl Input {
 
     /// Reads once, and appends the result to `text`. Returns the number of bytes that were read, which is 0 at the end.
     pub(super) fn read(&mut self, text: &mut Vec<u8>) -> Result<usize, Failure> {
-        if let Form::Encoded(decoder, name) = &mut self.form {
+        if let InputEncoding::Encoded(decoder, name) = &mut self.form {
             self.raw.resize(READ_BYTES, 0);
             let read = read_stdin(&mut self.raw)?;
             let raw = self.raw.get(..read).unwrap_or_default();
@@ -75,25 +75,25 @@ impl Input {
         text.truncate(held + *read.as_ref().unwrap_or(&0));
         let read = read?;
         self.read += read as u64;
-        if matches!(self.form, Form::Unknown) {
-            self.look(text, read == 0)?;
+        if matches!(self.form, InputEncoding::Unknown) {
+            self.detect_encoding(text, read == 0)?;
         }
         Ok(read)
     }
 
     /// False while the first bytes may be a part of a byte-order mark.
     pub(super) fn is_known(&self) -> bool {
-        !matches!(self.form, Form::Unknown)
+        !matches!(self.form, InputEncoding::Unknown)
     }
 
     /// Finds the encoding by the first bytes, which are all that `text` has.
-    fn look(&mut self, text: &mut Vec<u8>, is_all: bool) -> Result<(), Failure> {
+    fn detect_encoding(&mut self, text: &mut Vec<u8>, is_all: bool) -> Result<(), Failure> {
         let may_be_one =
             |(mark, _): &(&[u8], Mark)| mark.len() > text.len() && mark.starts_with(text);
         if !is_all && MARKS.iter().any(may_be_one) {
             return Ok(());
         }
-        self.form = Form::Plain;
+        self.form = InputEncoding::Plain;
         match MARKS.iter().find(|(mark, _)| text.starts_with(mark)) {
             Some((_, Mark::Unknown(name))) => Err(other_encoding(name)),
             Some((mark, Mark::Of(encoding))) if *encoding == UTF_8 => {
@@ -104,7 +104,7 @@ impl Input {
                 self.form = encoded(encoding);
                 let raw = text.split_off(mark.len());
                 text.clear();
-                if let Form::Encoded(decoder, name) = &mut self.form {
+                if let InputEncoding::Encoded(decoder, name) = &mut self.form {
                     decode(decoder, name, &raw, text, mark.len() as u64)?;
                 }
                 Ok(())
@@ -117,10 +117,13 @@ impl Input {
     }
 }
 
-fn encoded(encoding: &'static Encoding) -> Form {
+fn encoded(encoding: &'static Encoding) -> InputEncoding {
     match encoding == UTF_8 {
-        true => Form::Unknown,
-        false => Form::Encoded(Box::new(encoding.new_decoder_with_bom_removal()), encoding.name()),
+        true => InputEncoding::Unknown,
+        false => InputEncoding::Encoded(
+            Box::new(encoding.new_decoder_with_bom_removal()),
+            encoding.name(),
+        ),
     }
 }
 

@@ -8,7 +8,7 @@ use memchr::memchr;
 use memchr::memmem::Finder;
 
 /// The rules by which a line becomes a record.
-pub(super) struct Form<'a> {
+pub(super) struct LineFormat<'a> {
     separator: Option<Finder<'a>>,
     /// A key or value of this text is null.
     null_marker: Option<&'a [u8]>,
@@ -21,14 +21,19 @@ pub(super) struct Form<'a> {
 /// Key and value.
 pub(super) type Parts<'l> = (Option<&'l [u8]>, Option<&'l [u8]>);
 
-impl<'a> Form<'a> {
+impl<'a> LineFormat<'a> {
     pub(super) fn new(
         separator: Option<&'a str>,
         null_marker: Option<&'a str>,
         binary: bool,
-    ) -> Form<'a> {
+    ) -> LineFormat<'a> {
         let separator = separator.map(|s| Finder::new(s.as_bytes()));
-        Form { separator, null_marker: null_marker.map(str::as_bytes), binary, of_windows: None }
+        LineFormat {
+            separator,
+            null_marker: null_marker.map(str::as_bytes),
+            binary,
+            of_windows: None,
+        }
     }
 
     /// Removes a byte-order mark, which files have that were made from several others, and a carriage return before the
@@ -88,7 +93,7 @@ mod tests {
     use super::*;
 
     fn trimmed(lines: &[&[u8]]) -> Vec<Vec<u8>> {
-        let mut form = Form::new(None, None, false);
+        let mut form = LineFormat::new(None, None, false);
         lines.iter().map(|line| form.trim(line).to_vec()).collect()
     }
 
@@ -103,13 +108,13 @@ mod tests {
         // Binary data.
         let data: [&[u8]; 3] = [b"\x00\x01\r", b"\x08\x96\r", b"\xffz\r"];
         assert_eq!(trimmed(&data), data);
-        let mut binary = Form::new(None, None, true);
+        let mut binary = LineFormat::new(None, None, true);
         assert_eq!(binary.trim(b"\xef\xbb\xbfa\r"), b"\xef\xbb\xbfa\r");
     }
 
     #[test]
     fn parts_are_split_at_the_first_separator_and_may_be_null() {
-        let form = Form::new(Some("=>"), Some("NULL"), false);
+        let form = LineFormat::new(Some("=>"), Some("NULL"), false);
         let parts = |line: &'static str| form.parts(line.as_bytes(), 7).unwrap();
         assert_eq!(parts("a=>b=>c"), Some((Some(&b"a"[..]), Some(&b"b=>c"[..]))));
         assert_eq!(parts("a=>NULL"), Some((Some(&b"a"[..]), None)));

@@ -19,10 +19,10 @@ mod producer;
 mod stored;
 
 use crate::arguments::{bytes_u32, bytes_usize, escaped};
+use crate::dir_lock::SharedDir;
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::progress::Progress;
-use crate::turns::Turn;
 use crate::{Global, stop, times, topics};
 use clap::Args;
 use encoding_rs::Encoding;
@@ -30,7 +30,7 @@ use input::{Input, input_within};
 use loglane::Config;
 use loglane::format::Codec;
 use loglane::io::{Clock, SystemClock};
-use producer::{IDLE, Producer, Sent};
+use producer::{AckedTotals, IDLE, Producer};
 use serde_json::json;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -110,11 +110,11 @@ impl Produce {
             let _ = writeln!(io::stderr(), "{doubt}");
         }
         stop::listen()?;
-        let mut turn = Turn::begin(config, global)?;
+        let mut turn = SharedDir::begin(config, global)?;
         if io::stdin().is_terminal() && !global.quiet {
             let _ = writeln!(io::stderr(), "each line is a record; Ctrl-D ends");
         }
-        let mut sent = Sent::default();
+        let mut sent = AckedTotals::default();
         sent.lines.add(1, self.start_line - 1);
         let result = self.run_open(&mut turn, global, &mut sent);
         let is_whole = match result.and_then(|is_whole| turn.end().map(|()| is_whole)) {
@@ -130,7 +130,12 @@ impl Produce {
 
     /// Stores the input. Returns true if it was read to the end of a file, even if a signal came then. The end of a
     /// pipe does not count, because the same signal may have ended the writer of the pipe.
-    fn run_open(&self, turn: &mut Turn, global: &Global, sent: &mut Sent) -> Result<bool, Failure> {
+    fn run_open(
+        &self,
+        turn: &mut SharedDir,
+        global: &Global,
+        sent: &mut AckedTotals,
+    ) -> Result<bool, Failure> {
         let mut producer = Producer::new(self, sent)?;
         let progress = Progress::bytes(None, "produced", global.quiet);
         let read = self.read_lines(turn, &mut producer, progress);
@@ -141,7 +146,7 @@ impl Produce {
     }
 
     /// Tells the user how to store the rest of the input without storing a line twice.
-    fn where_to_go_on(&self, sent: &Sent) -> String {
+    fn where_to_go_on(&self, sent: &AckedTotals) -> String {
         let (next, ahead) = (sent.lines.next(), sent.lines.ahead());
         if next == self.start_line && ahead == 0 {
             return "no line of the input is stored; run the command again".into();
@@ -158,7 +163,12 @@ impl Produce {
         )
     }
 
-    fn print_summary(&self, sent: &Sent, global: &Global, out: &mut Output) -> io::Result<()> {
+    fn print_summary(
+        &self,
+        sent: &AckedTotals,
+        global: &Global,
+        out: &mut Output,
+    ) -> io::Result<()> {
         let wanted = out.json || io::stdout().is_terminal();
         if global.quiet || !wanted {
             return Ok(());
@@ -186,8 +196,8 @@ impl Produce {
 }
 
 /// The progress in the input.
-struct Place<'a> {
-    form: lines::Form<'a>,
+struct InputPosition<'a> {
+    form: lines::LineFormat<'a>,
     line: u64,
     /// The number of empty lines, which have no key.
     empty: u64,
@@ -197,13 +207,13 @@ impl Produce {
     /// Reads stdin until a signal or until its end. Returns true at the end.
     fn read_lines(
         &self,
-        turn: &mut Turn,
+        turn: &mut SharedDir,
         producer: &mut Producer<'_>,
         mut progress: Progress,
     ) -> Result<bool, Failure> {
         let separator = self.key_separator.as_deref();
-        let form = lines::Form::new(separator, self.null_marker.as_deref(), self.binary);
-        let mut place = Place { form, line: 0, empty: 0 };
+        let form = lines::LineFormat::new(separator, self.null_marker.as_deref(), self.binary);
+        let mut place = InputPosition { form, line: 0, empty: 0 };
         let mut input = Input::new(self.binary, self.encoding);
         let clock = SystemClock::default();
         let mut text: Vec<u8> = Vec::with_capacity(input::READ_BYTES * 2);
@@ -261,7 +271,7 @@ impl Produce {
         text: &[u8],
         held: usize,
         timestamp: i64,
-        place: &mut Place<'_>,
+        place: &mut InputPosition<'_>,
         producer: &mut Producer<'_>,
     ) -> Result<usize, Failure> {
         let mut from = 0;
@@ -278,7 +288,7 @@ impl Produce {
         &self,
         text: &[u8],
         timestamp: i64,
-        place: &mut Place<'_>,
+        place: &mut InputPosition<'_>,
         producer: &mut Producer<'_>,
     ) -> Result<(), Failure> {
         let is_all = place.line == 0 && !self.binary;
@@ -298,7 +308,7 @@ impl Produce {
         &self,
         line: &[u8],
         timestamp: i64,
-        place: &mut Place<'_>,
+        place: &mut InputPosition<'_>,
         producer: &mut Producer<'_>,
     ) -> Result<(), Failure> {
         place.line += 1;
@@ -325,7 +335,7 @@ fn is_interrupted() -> bool {
 }
 
 /// If others had their turn, opens the directory again and finds the topic.
-fn attach(turn: &mut Turn, producer: &mut Producer<'_>) -> Result<(), Failure> {
+fn attach(turn: &mut SharedDir, producer: &mut Producer<'_>) -> Result<(), Failure> {
     if producer.is_attached() {
         return Ok(());
     }

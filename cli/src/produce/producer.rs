@@ -24,7 +24,7 @@ const RECORD_OVERHEAD: usize = 36;
 
 /// The records that were acknowledged.
 #[derive(Default)]
-pub(super) struct Sent {
+pub(super) struct AckedTotals {
     pub(super) records: u64,
     /// The size of the stored batches.
     pub(super) bytes: u64,
@@ -46,7 +46,7 @@ struct Target {
 }
 
 /// A batch that was submitted and has no answer yet.
-struct UnderWay {
+struct InFlightBatch {
     partition: u32,
     bytes: u64,
     lines: Ranges,
@@ -61,19 +61,22 @@ pub(super) struct Producer<'a> {
     options: AppendOptions,
     queue: Arc<CompletionQueue>,
     done: Vec<Completion>,
-    under_way: HashMap<u64, UnderWay>,
+    in_flight: HashMap<u64, InFlightBatch>,
     submitted: u64,
     /// False while the directory is given up to other processes.
     is_attached: bool,
     /// True after a failed append. Then no batch is submitted any more, so that the stored lines end there.
     failed: bool,
-    sent: &'a mut Sent,
+    sent: &'a mut AckedTotals,
     /// The time at which the oldest record came that is not submitted yet.
     pub(super) waiting_since: Option<Instant>,
 }
 
 impl<'a> Producer<'a> {
-    pub(super) fn new(args: &'a Produce, sent: &'a mut Sent) -> Result<Producer<'a>, Failure> {
+    pub(super) fn new(
+        args: &'a Produce,
+        sent: &'a mut AckedTotals,
+    ) -> Result<Producer<'a>, Failure> {
         let header = |(name, value): &'a (String, String)| (name.as_str(), Some(value.as_bytes()));
         let durable = AppendOptions::durable();
         Ok(Producer {
@@ -85,7 +88,7 @@ impl<'a> Producer<'a> {
             options: if args.durable { durable } else { AppendOptions::default() },
             queue: CompletionQueue::new()?,
             done: Vec::new(),
-            under_way: HashMap::new(),
+            in_flight: HashMap::new(),
             submitted: 0,
             is_attached: false,
             failed: false,
@@ -159,40 +162,40 @@ impl<'a> Producer<'a> {
     ) -> Result<(), Failure> {
         let length = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
         let bytes = RECORD_OVERHEAD + length(key) + length(value) + self.headers_bytes;
-        let mut number = self.partitioner.partition(key);
-        let full = self.targets.get(number as usize).is_some_and(|target| {
+        let mut partition_index = self.partitioner.partition(key);
+        let full = self.targets.get(partition_index as usize).is_some_and(|target| {
             !target.batch.is_empty()
                 && target.batch.estimated_bytes() + bytes > target.full_at(self.args)
         });
         if full {
-            self.submit(number)?;
-            number = self.partitioner.partition(key);
+            self.submit(partition_index)?;
+            partition_index = self.partitioner.partition(key);
         }
-        let Some(target) = self.targets.get_mut(number as usize) else {
+        let Some(target) = self.targets.get_mut(partition_index as usize) else {
             unreachable!("the partitioner stays below the count")
         };
         let added = target.batch.append(timestamp, key, value, &self.headers);
         added.map_err(|fault| Failure::new(fault.to_string(), "split the record"))?;
         push(&mut target.lines, line);
         if target.batch.estimated_bytes() >= target.full_at(self.args) {
-            self.submit(number)?;
+            self.submit(partition_index)?;
         }
         Ok(())
     }
 
     /// Submits the batch of a partition. If the engine is busy, this waits.
-    fn submit(&mut self, number: u32) -> Result<(), Failure> {
-        let Some(target) = self.targets.get_mut(number as usize) else { return Ok(()) };
+    fn submit(&mut self, partition_index: u32) -> Result<(), Failure> {
+        let Some(target) = self.targets.get_mut(partition_index as usize) else { return Ok(()) };
         if target.batch.is_empty() || self.failed {
             return Ok(());
         }
         let lines = std::mem::take(&mut target.lines);
         let built = target.batch.finish();
         let batch = built.map_err(|fault| Failure::new(fault.to_string(), "split the record"))?;
-        self.partitioner.batch_done(number);
+        self.partitioner.batch_done(partition_index);
         let Some(partition) = target.partition.clone() else {
             self.failed = true;
-            let what = format!("partition {}-{number}", self.args.topic);
+            let what = format!("partition {}-{partition_index}", self.args.topic);
             return Err(Error::NotFound { what }.into());
         };
         let token = self.submitted;
@@ -202,13 +205,13 @@ impl<'a> Producer<'a> {
                 Err(Error::Busy { .. }) => self.collect(Duration::from_millis(1))?,
                 Err(error) => {
                     self.failed = true;
-                    return Err(self.refused(error, number, &lines));
+                    return Err(self.refused(error, partition_index, &lines));
                 }
             }
         }
         self.submitted += 1;
         let bytes = batch.as_ref().len() as u64;
-        self.under_way.insert(token, UnderWay { partition: number, bytes, lines });
+        self.in_flight.insert(token, InFlightBatch { partition: partition_index, bytes, lines });
         // Answers are taken now and then, so that they do not take much memory.
         if self.submitted.is_multiple_of(64) {
             self.collect(Duration::ZERO)?;
@@ -217,12 +220,12 @@ impl<'a> Producer<'a> {
     }
 
     /// Names the line that was refused, and says what to do. Other errors stay as they are.
-    fn refused(&self, error: Error, number: u32, lines: &Ranges) -> Failure {
+    fn refused(&self, error: Error, partition_index: u32, lines: &Ranges) -> Failure {
         let line = lines.first().map_or(0, |(line, _)| *line);
         let topic = &self.args.topic;
         match &error {
             Error::TooLarge { bytes, max, .. } => {
-                let target = self.targets.get(number as usize);
+                let target = self.targets.get(partition_index as usize);
                 self.too_long(line, *bytes, *max, target.map_or("", |target| target.limited_by))
             }
             Error::InvalidBatch { fault: BatchFault::KeyMissing { .. }, .. } => {
@@ -260,8 +263,8 @@ impl<'a> Producer<'a> {
 
     pub(super) fn submit_all(&mut self) -> Result<(), Failure> {
         self.waiting_since = None;
-        for number in 0..self.targets.len() {
-            self.submit(u32::try_from(number).unwrap_or(u32::MAX))?;
+        for partition_index in 0..self.targets.len() {
+            self.submit(u32::try_from(partition_index).unwrap_or(u32::MAX))?;
         }
         Ok(())
     }
@@ -275,7 +278,7 @@ impl<'a> Producer<'a> {
         }
         let mut failure = None;
         for Completion { token, result } in std::mem::take(&mut self.done) {
-            let Some(batch) = self.under_way.remove(&token) else { continue };
+            let Some(batch) = self.in_flight.remove(&token) else { continue };
             let info = match result {
                 Ok(info) => info,
                 Err(error) => {
@@ -300,7 +303,7 @@ impl<'a> Producer<'a> {
     /// Submits the rest, and waits for all answers.
     pub(super) fn settle(&mut self) -> Result<(), Failure> {
         let mut result = self.submit_all();
-        while !self.under_way.is_empty() {
+        while !self.in_flight.is_empty() {
             result = result.and(self.collect(IDLE));
         }
         self.sent.offsets.sort_unstable();

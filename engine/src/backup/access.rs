@@ -6,8 +6,8 @@
 #![forbid(unsafe_code)]
 
 use crate::error::{Error, Result};
+use crate::file_locks::dir_of;
 use crate::folders::BACKUP_INCOMPLETE;
-use crate::held::dir_of;
 use std::fs::{self, DirBuilder, Metadata, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};

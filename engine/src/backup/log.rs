@@ -1,4 +1,4 @@
-//! The copy of one partition, made from what a view sees of it (`view/look.rs`).
+//! The copy of one partition, made from what a view sees of it (`view/snapshot.rs`).
 //!
 //! Sealed segments never change, so the copy gets further names of the same files, where the file system has hard links. The
 //! last segment is copied up to the end of the log. Both sides may write afterwards: whoever truncates a segment that has two
@@ -18,7 +18,7 @@ use crate::recovery::Mode;
 use crate::segment::{Segment, names};
 use crate::snapshot::LogBounds;
 use crate::topic::TopicPartition;
-use crate::view::{CutMark, Seen, Source, is_passing};
+use crate::view::{CutMark, LogSnapshot, Source, is_passing};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -48,7 +48,7 @@ pub(super) struct LogCopy {
     pub(super) synced: i64,
     pub(super) cleaned: Option<i64>,
     /// Where the log begins in a remote store.
-    pub(super) stated_start: Option<i64>,
+    pub(super) remote_start: Option<i64>,
     pub(super) is_being_truncated: bool,
     /// A power cut may have taken records that groups have read.
     pub(super) was_crashed: bool,
@@ -96,7 +96,7 @@ impl LogCopy {
 
     /// True if the original has not changed since it was copied whole.
     pub(super) fn is_current(&self, source: &Source, name: &TopicPartition) -> Result<bool> {
-        let seen = match source.look(name, &folder(source, name), None) {
+        let seen = match source.snapshot(name, &folder(source, name), None) {
             Err(Error::NotFound { .. }) => return Ok(false),
             seen => seen?,
         };
@@ -113,8 +113,8 @@ impl LogCopy {
         bounds: Option<LogBounds>,
     ) -> Result<()> {
         if let Some(bounds) = bounds {
-            (self.log_start, self.stated_start) =
-                (bounds.log_start.min(self.log_end), bounds.stated_start);
+            (self.log_start, self.remote_start) =
+                (bounds.log_start.min(self.log_end), bounds.remote_start);
             self.high_watermark = bounds.high_watermark;
         }
         let log_start = self.log_start;
@@ -123,7 +123,7 @@ impl LogCopy {
         for (base, segment) in std::mem::replace(&mut self.segments, kept) {
             segment.remove(disk, to, base)?;
         }
-        let from = self.stated_start.map_or(log_start, |stated| stated.min(log_start));
+        let from = self.remote_start.map_or(log_start, |stated| stated.min(log_start));
         let epochs = Epochs::new(std::mem::take(&mut self.epochs), from, self.log_end);
         let text = checkpoint::epochs_text(epochs.entries());
         write_file(disk, &to.join(LEADER_EPOCHS), text.as_bytes())
@@ -161,7 +161,7 @@ impl Copier<'_> {
     /// still.
     pub(super) fn run(&self, mut before: Option<LogCopy>) -> Result<Option<LogCopy>> {
         for tries_left in (0..TRIES).rev() {
-            let copied = self.source.look(self.name, &folder(self.source, self.name), None);
+            let copied = self.source.snapshot(self.name, &folder(self.source, self.name), None);
             let copied = copied.and_then(|seen| {
                 let copy = self.copy(&seen, before.take())?;
                 // With bounds, the next snapshot tells of a truncation.
@@ -183,7 +183,7 @@ impl Copier<'_> {
         Ok(None)
     }
 
-    fn copy(&self, seen: &Seen, before: Option<LogCopy>) -> Result<LogCopy> {
+    fn copy(&self, seen: &LogSnapshot, before: Option<LogCopy>) -> Result<LogCopy> {
         let (shared, offsets) = (&seen.shared, seen.shared.offsets.snapshot());
         let bounds = self.bounds.filter(|_| !planted(Bug::BackupOfManyMoments));
         let log_end = bounds.map_or(offsets.log_end, |bounds| bounds.log_end.min(offsets.log_end));
@@ -194,12 +194,12 @@ impl Copier<'_> {
             topic_id: shared.topic_id,
             log_start: offsets.log_start,
             log_end,
-            high_watermark: seen.around.checkpoints(self.name).high_watermark,
+            high_watermark: seen.dir_state.checkpoints(self.name).high_watermark,
             synced: shared.offsets.synced(),
             cleaned: shared.cleaned.offset(),
-            stated_start: shared.stated_start.get(),
+            remote_start: shared.remote_start.get(),
             is_being_truncated: seen.cut.is_under_way(),
-            was_crashed: seen.around.mode == Mode::Crashed,
+            was_crashed: seen.dir_state.mode == Mode::Crashed,
             segments: BTreeMap::new(),
             epochs: shared.epochs.load().entries().to_vec(),
             cut: seen.cut.clone(),
@@ -226,7 +226,7 @@ impl Copier<'_> {
     }
 
     /// Makes the folder anew.
-    fn begin(&self, seen: &Seen) -> Result<()> {
+    fn begin(&self, seen: &LogSnapshot) -> Result<()> {
         remove_folder(self.disk, self.to)?;
         self.disk.create_dir(self.to).map_err(|e| Error::io("create", self.to, e))?;
         if seen.shared.topic_id.is_some() {
@@ -240,7 +240,7 @@ impl Copier<'_> {
     /// has deleted since stay too, if the rest follows them without a gap: the snapshot may be older than that deletion.
     fn keep(
         &self,
-        seen: &Seen,
+        seen: &LogSnapshot,
         wanted: &[Arc<Segment>],
         before: LogCopy,
         copy: &mut LogCopy,
@@ -276,7 +276,7 @@ impl Copier<'_> {
     /// The files that belong to each segment. Producer snapshots before the last two segments are of no use.
     fn companions(
         &self,
-        seen: &Seen,
+        seen: &LogSnapshot,
         wanted: &[Arc<Segment>],
         log_end: i64,
     ) -> Result<BTreeMap<i64, Vec<String>>> {
@@ -299,7 +299,7 @@ impl Copier<'_> {
     /// Links or copies a segment with its companions. The last one has an `end`. `kept` is a beginning of it.
     fn copy_segment(
         &self,
-        seen: &Seen,
+        seen: &LogSnapshot,
         segment: &Arc<Segment>,
         kept: Option<SegmentCopy>,
         end: Option<i64>,
@@ -360,7 +360,7 @@ impl Copier<'_> {
     /// Copies a segment up to `bytes`; `there` of them are copied already.
     fn copy_bytes(
         &self,
-        seen: &Seen,
+        seen: &LogSnapshot,
         segment: &Arc<Segment>,
         there: Option<u64>,
         bytes: u64,

@@ -23,11 +23,11 @@ mod log;
 mod rounds;
 mod target;
 
-pub(crate) use rounds::{Answer, Snapshots};
+pub(crate) use rounds::{SnapshotResponse, Snapshots};
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::held::dir_of;
+use crate::file_locks::dir_of;
 use crate::io::{self, BackendChoice, Disk};
 use crate::snapshot::Requester;
 use crate::view::{Source, View};
@@ -89,7 +89,7 @@ impl Engine {
         let (disk, clock) = self.disk_and_clock();
         let source =
             Source::new(self.dir().to_owned(), disk, clock, OPEN_FILES, Box::new(|| true))?;
-        let snapshots = |_| self.snapshot().map(Answer::Snapshot);
+        let snapshots = |_| self.snapshot().map(SnapshotResponse::Snapshot);
         copy_to_folder(&source, &snapshots, to.as_ref(), Kind::Branch(sync), &mut |_| ())
     }
 }
@@ -113,16 +113,16 @@ impl View {
 }
 
 /// Asks the process that has the directory open for a snapshot.
-fn ask_writer(source: &Source, timeout: Duration) -> Result<Answer> {
+fn ask_writer(source: &Source, timeout: Duration) -> Result<SnapshotResponse> {
     let Some(request) = Requester::ask(source.disk.as_ref(), &source.dir)? else {
-        return Ok(Answer::NoResponder);
+        return Ok(SnapshotResponse::NoResponder);
     };
     let began = Instant::now();
     loop {
         match request.poll()? {
-            Some(snapshot) => return Ok(Answer::Snapshot(snapshot)),
-            None if !request.has_writer()? => return Ok(Answer::NoResponder),
-            None if began.elapsed() > timeout => return Ok(Answer::TimedOut),
+            Some(snapshot) => return Ok(SnapshotResponse::Snapshot(snapshot)),
+            None if !request.has_writer()? => return Ok(SnapshotResponse::NoResponder),
+            None if began.elapsed() > timeout => return Ok(SnapshotResponse::TimedOut),
             None => std::thread::sleep(POLL),
         }
     }

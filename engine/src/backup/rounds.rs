@@ -9,12 +9,12 @@ use super::log::{self, LogCopy};
 use super::target::Target;
 use crate::config::PartitionSettings;
 use crate::error::{Error, Result};
+use crate::kv::image;
 use crate::planted::{Bug, planted};
 use crate::retention::open_terms;
 use crate::snapshot::DirSnapshot;
-use crate::state::image;
 use crate::topic::TopicPartition;
-use crate::view::{Around, Source};
+use crate::view::{DirState, Source};
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ const FIRST_TIMEOUT: Duration = Duration::from_secs(4);
 const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What came of a request for a snapshot.
-pub(crate) enum Answer {
+pub(crate) enum SnapshotResponse {
     Snapshot(DirSnapshot),
     /// No process has the directory open that answers such requests.
     NoResponder,
@@ -37,7 +37,7 @@ pub(crate) enum Answer {
 }
 
 /// Asks for a snapshot, and waits so long for it.
-pub(crate) type Snapshots<'a> = &'a dyn Fn(Duration) -> Result<Answer>;
+pub(crate) type Snapshots<'a> = &'a dyn Fn(Duration) -> Result<SnapshotResponse>;
 
 /// Gives the snapshot that the target is a copy of.
 pub(super) fn run(
@@ -52,11 +52,11 @@ pub(super) fn run(
     let mut answer = snapshots(timeout)?;
     for _ in 0..ROUNDS {
         source.renew()?;
-        let has_timed_out = matches!(answer, Answer::TimedOut);
-        if let Answer::Snapshot(snapshot) = answer {
+        let has_timed_out = matches!(answer, SnapshotResponse::TimedOut);
+        if let SnapshotResponse::Snapshot(snapshot) = answer {
             target.copy_round(&snapshot, progress)?;
             answer = snapshots(LONG_TIMEOUT)?;
-            if let Answer::Snapshot(next) = &answer
+            if let SnapshotResponse::Snapshot(next) = &answer
                 && next.history.continues(&snapshot.history)
             {
                 conflict = compare(target, &snapshot, next)?;
@@ -72,14 +72,16 @@ pub(super) fn run(
                 answer = snapshots(timeout)?;
             }
             // A writer that was just opening the directory answers by now, and knows log starts that no file has yet.
-            if !matches!(answer, Answer::Snapshot(_)) && files.are_unchanged(source, target)? {
+            if !matches!(answer, SnapshotResponse::Snapshot(_))
+                && files.are_unchanged(source, target)?
+            {
                 return Ok(files.snapshot);
             }
             if has_timed_out {
                 timeout *= 2;
                 answer = snapshots(timeout)?;
             }
-            let is_silent = !has_timed_out && matches!(answer, Answer::NoResponder);
+            let is_silent = !has_timed_out && matches!(answer, SnapshotResponse::NoResponder);
             // One round proves nothing: a writer of this version has no responder while it opens and closes the directory.
             if let Some(before) = silent.take().filter(|_| is_silent)
                 && before.is_same_session(source)?
@@ -102,7 +104,9 @@ pub(super) fn run(
         }
     }
     Err(match answer {
-        Answer::TimedOut => Error::Timeout { what: "the snapshot of the process that writes" },
+        SnapshotResponse::TimedOut => {
+            Error::Timeout { what: "the snapshot of the process that writes" }
+        }
         _ => {
             let what = conflict.map_or_else(|| source.dir.display().to_string(), |n| n.to_string());
             Error::Busy { partition: what, queued: 0 }
@@ -119,11 +123,11 @@ fn compare(
     let mut conflict = None;
     for name in snapshot.logs.keys() {
         let verdict =
-            target.log(name).map_or(Verdict::Unusable, |c| judge(c, name, snapshot, next));
-        if verdict == Verdict::Unusable {
+            target.log(name).map_or(CopyStatus::Unusable, |c| judge(c, name, snapshot, next));
+        if verdict == CopyStatus::Unusable {
             target.discard(name)?;
         }
-        if verdict != Verdict::Right {
+        if verdict != CopyStatus::Right {
             conflict.get_or_insert_with(|| name.clone());
         }
     }
@@ -132,7 +136,7 @@ fn compare(
 
 /// What the copy of a log is worth.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Verdict {
+enum CopyStatus {
     /// It is the log of the snapshot.
     Right,
     /// It lacks records that retention or compaction has removed since. It is a beginning of the log of the next snapshot.
@@ -146,10 +150,10 @@ fn judge(
     name: &TopicPartition,
     snapshot: &DirSnapshot,
     next: &DirSnapshot,
-) -> Verdict {
+) -> CopyStatus {
     let (earlier, history) = (&snapshot.history, &next.history);
     if history.was_truncated(name, earlier) && !planted(Bug::BackupMissesTruncation) {
-        return Verdict::Unusable;
+        return CopyStatus::Unusable;
     }
     let later = next.logs.get(name);
     let Some(bounds) = snapshot.logs.get(name).copied().flatten() else {
@@ -162,17 +166,17 @@ fn judge(
             }
             None => false,
         };
-        return if is_unchanged { Verdict::Right } else { Verdict::Unusable };
+        return if is_unchanged { CopyStatus::Right } else { CopyStatus::Unusable };
     };
     let now = later.copied().flatten().filter(|now| now.topic_id == bounds.topic_id);
     let has_failed = matches!(later, Some(None));
     let is_in_doubt = now.is_none() && (has_failed || history.has_forgotten(earlier));
     if copy.topic_id != bounds.topic_id || copy.is_being_truncated || is_in_doubt {
-        return Verdict::Unusable;
+        return CopyStatus::Unusable;
     }
     if copy.log_end < bounds.log_end && now.is_none_or(|now| now.log_end < bounds.log_end) {
         // It was deleted, and perhaps made again. Otherwise the files are damaged, and the copy has what they have.
-        return Verdict::Unusable;
+        return CopyStatus::Unusable;
     }
     // A record may have gone in favour of one that is not in the snapshot, or whose transaction is still open there.
     let compacted_to = history.compacted_to(name, earlier);
@@ -182,37 +186,37 @@ fn judge(
     let has_lost_epochs = copy.lacks_epoch_of(bounds.log_start)
         && now.is_none_or(|now| now.log_start > bounds.log_start);
     if is_compacted || has_lost_epochs || copy.log_start > bounds.log_start {
-        return Verdict::Superseded;
+        return CopyStatus::Superseded;
     }
-    Verdict::Right
+    CopyStatus::Right
 }
 
 /// A directory as its files say.
 struct Files {
     snapshot: DirSnapshot,
-    around: Arc<Around>,
+    dir_state: Arc<DirState>,
     has_writer: bool,
 }
 
 impl Files {
     fn read(source: &Source) -> Result<Files> {
-        let around = source.around()?;
+        let dir_state = source.dir_state()?;
         // After the session was read: a writer that comes later begins another one.
         let has_writer = (source.is_live)();
         // Before the records are copied, so that no group is ahead of them.
-        let state = image::of_files(source.disk.as_ref(), &source.dir, &around.replay.states)?;
+        let state = image::of_files(source.disk.as_ref(), &source.dir, &dir_state.replay.states)?;
         // Not those of the view, which stay as they were while their file cannot be read.
         let terms =
             open_terms(&source.dir, &PartitionSettings::default(), &source.clock, &source.disk)?;
         let (settings, ()) = terms.settings.snapshot_with(|| ());
-        let names = around.partitions.iter().filter(|(name, _)| !name.is_cluster_metadata());
+        let names = dir_state.partitions.iter().filter(|(name, _)| !name.is_cluster_metadata());
         let logs = names.map(|(name, _)| (name.clone(), None)).collect();
         let snapshot = DirSnapshot { logs, settings, state, ..DirSnapshot::default() };
-        Ok(Files { snapshot, around, has_writer })
+        Ok(Files { snapshot, dir_state, has_writer })
     }
 
     fn is_same_session(&self, source: &Source) -> Result<bool> {
-        self.around.is_same_session(source.disk.as_ref(), &source.dir)
+        self.dir_state.is_same_session(source.disk.as_ref(), &source.dir)
     }
 
     /// True if the target has every partition that still exists.

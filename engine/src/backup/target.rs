@@ -13,8 +13,9 @@ use crate::engine::{Engine, LOCK_FILE, Threads};
 use crate::error::{Error, Result};
 use crate::folders::BACKUP_INCOMPLETE;
 use crate::hosts;
-use crate::io::{ALIVE_PREFIX, Disk, EntryKind, OpenMode};
+use crate::io::{Disk, EntryKind, HEALTH_PROBE_PREFIX, OpenMode};
 use crate::journal;
+use crate::kv::{STATE_FILE, image};
 use crate::membership::{FIRST_SEGMENTS, Membership};
 use crate::planted::{Bug, planted};
 use crate::segment::names;
@@ -22,7 +23,6 @@ use crate::session::{self, SESSION_FILE, Session};
 use crate::settings::SETTINGS_FILE;
 use crate::snapshot::{DirSnapshot, SNAPSHOT_FILE};
 use crate::space::RESERVE_FILE;
-use crate::state::{STATE_FILE, image};
 use crate::topic::{CLUSTER_METADATA_TOPIC, TopicPartition};
 use crate::topic_changes::TOPICS_FILE;
 use crate::view::{Source, is_passing};
@@ -242,7 +242,7 @@ impl<'a> Target<'a> {
             let offsets = [
                 Some(if is_durable { end } else { copy.synced.min(last) }),
                 Some(copy.high_watermark.min(end)),
-                Some(copy.log_start).filter(|start| *start > first).or(copy.stated_start),
+                Some(copy.log_start).filter(|start| *start > first).or(copy.remote_start),
                 copy.cleaned.map(|cleaned| cleaned.min(last)),
             ];
             for ((_, file), offset) in files.iter_mut().zip(offsets) {
@@ -347,7 +347,7 @@ impl<'a> Target<'a> {
 fn is_copied(name: &str) -> bool {
     !NOT_COPIED.contains(&name)
         && !journal::is_journal_name(name)
-        && !name.starts_with(ALIVE_PREFIX)
+        && !name.starts_with(HEALTH_PROBE_PREFIX)
         && !name.ends_with(".tmp")
 }
 

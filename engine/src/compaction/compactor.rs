@@ -8,7 +8,7 @@
 
 use super::plan::Plan;
 use super::transactions::last_stable_offset;
-use super::{CompactionRun, Outcome, Owner, Tools, compact};
+use super::{CleanerContext, CompactionRun, CompactionTarget, Outcome, compact};
 use crate::config::COMPACTION_MEMORY_BYTES;
 use crate::error::{Error, Result};
 use crate::events::EventKind;
@@ -44,19 +44,19 @@ pub(crate) struct Compactor {
     running: Mutex<()>,
     schedule: Arc<Schedule>,
     /// Runs that callers wait for; `None` while no thread would do them.
-    asked: Mutex<Option<VecDeque<Asked>>>,
-    look: Mutex<Look>,
+    asked: Mutex<Option<VecDeque<CompactionRequest>>>,
+    round: Mutex<CleanerRound>,
 }
 
 /// A partition that a caller waits for.
-struct Asked {
-    owner: Box<dyn Owner>,
+struct CompactionRequest {
+    owner: Box<dyn CompactionTarget>,
     answer: SyncSender<Result<CompactionRun>>,
 }
 
 /// A look at all partitions, one run after the other.
 #[derive(Default)]
-struct Look {
+struct CleanerRound {
     /// When the next one begins.
     at: Duration,
     /// Partitions that could not be compacted further in this one.
@@ -113,7 +113,7 @@ impl Throttle {
     }
 }
 
-fn note(owner: &dyn Owner, kind: EventKind, text: &dyn std::fmt::Display) {
+fn note(owner: &dyn CompactionTarget, kind: EventKind, text: &dyn std::fmt::Display) {
     let shared = owner.shared();
     shared.space.events.note_of(&shared.name, kind, text);
 }
@@ -157,7 +157,7 @@ impl Compactor {
             running: Mutex::default(),
             schedule,
             asked: Mutex::new(None),
-            look: Mutex::default(),
+            round: Mutex::default(),
         }
     }
 
@@ -172,7 +172,7 @@ impl Compactor {
     }
 
     /// Compacts all of a partition that can be, now. Waits for a run that is under way.
-    pub(crate) fn compact_now(&self, owner: Box<dyn Owner>) -> Result<CompactionRun> {
+    pub(crate) fn compact_now(&self, owner: Box<dyn CompactionTarget>) -> Result<CompactionRun> {
         let shared = owner.shared();
         if !shared.config.load().cleanup_policy.compacts() {
             return Err(Error::Config {
@@ -189,22 +189,22 @@ impl Compactor {
             return self.run_asked(owner.as_ref());
         };
         let (answer, answered) = sync_channel(1);
-        waiting.push_back(Asked { owner, answer });
+        waiting.push_back(CompactionRequest { owner, answer });
         drop(asked);
         self.schedule.hurry(Job::Compact);
         answered.recv().unwrap_or_else(|_| Err(Error::Closed { what: "the engine".into() }))
     }
 
-    fn run_asked(&self, owner: &dyn Owner) -> Result<CompactionRun> {
+    fn run_asked(&self, owner: &dyn CompactionTarget) -> Result<CompactionRun> {
         let _running = self.running.lock();
         owner.sync_sealed()?;
         self.run(owner)
     }
 
     /// One partition, with what becomes of it noted.
-    fn run(&self, owner: &dyn Owner) -> Result<CompactionRun> {
+    fn run(&self, owner: &dyn CompactionTarget) -> Result<CompactionRun> {
         self.throttle.begin();
-        let tools = Tools {
+        let tools = CleanerContext {
             disk: self.disk.as_ref(),
             memory_bytes: memory_of_run(self.memory_bytes, free_memory_bytes()),
             map_bytes: &self.map_bytes,
@@ -242,7 +242,7 @@ impl Compactor {
     /// From now on a thread does what callers ask for, by [`Compactor::work`]; the first look comes after `interval`.
     pub(crate) fn begin(&self, interval: Duration) {
         self.asked.lock().get_or_insert_default();
-        self.look.lock().at = self.clock.monotonic() + interval;
+        self.round.lock().at = self.clock.monotonic() + interval;
         self.schedule.add_after(Job::Compact, interval);
     }
 
@@ -260,22 +260,22 @@ impl Compactor {
     pub(crate) fn work(
         &self,
         interval: Duration,
-        partitions: impl FnOnce() -> Vec<Box<dyn Owner>>,
+        partitions: impl FnOnce() -> Vec<Box<dyn CompactionTarget>>,
     ) -> Duration {
-        while let Some(Asked { owner, answer }) = self.next_asked() {
+        while let Some(CompactionRequest { owner, answer }) = self.next_asked() {
             let done = self.run_asked(owner.as_ref());
             // Before the answer: the caller finds the partition unused. It may have gone meanwhile.
             drop(owner);
             let _ = answer.send(done);
         }
-        let mut look = self.look.lock();
+        let mut round = self.round.lock();
         let now = self.clock.monotonic();
-        if now < look.at {
+        if now < round.at {
             // A caller that asks for one partition does not ask for the others.
-            return look.at - now;
+            return round.at - now;
         }
-        let Some(owner) = self.dirtiest(partitions(), &look.done) else {
-            *look = Look { at: now + interval, done: BTreeSet::new() };
+        let Some(owner) = self.dirtiest(partitions(), &round.done) else {
+            *round = CleanerRound { at: now + interval, done: BTreeSet::new() };
             return interval;
         };
         let running = self.running.lock();
@@ -283,23 +283,23 @@ impl Compactor {
         drop(running);
         // An error is in the partition's status.
         if run.is_err() || run.is_ok_and(|run| run.passes == 0) {
-            look.done.insert(owner.shared().name.clone());
+            round.done.insert(owner.shared().name.clone());
         }
         Duration::ZERO
     }
 
-    fn next_asked(&self) -> Option<Asked> {
+    fn next_asked(&self) -> Option<CompactionRequest> {
         self.asked.lock().as_mut()?.pop_front()
     }
 
     /// The partition that is compacted next.
     fn dirtiest(
         &self,
-        partitions: Vec<Box<dyn Owner>>,
+        partitions: Vec<Box<dyn CompactionTarget>>,
         done: &BTreeSet<TopicPartition>,
-    ) -> Option<Box<dyn Owner>> {
+    ) -> Option<Box<dyn CompactionTarget>> {
         let now_ms = self.now_ms();
-        let mut best: Option<(f64, Box<dyn Owner>)> = None;
+        let mut best: Option<(f64, Box<dyn CompactionTarget>)> = None;
         for owner in partitions {
             let shared = owner.shared();
             let compacts = shared.config.load().cleanup_policy.compacts();

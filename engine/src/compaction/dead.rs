@@ -20,7 +20,7 @@ const BITS_MAX: u64 = 1 << 20;
 
 /// What the walk that fills the map learns of headers, by the base offset of each segment it read whole.
 #[derive(Default)]
-pub(super) struct Walked {
+pub(super) struct HeaderDigests {
     hashes: RandomState,
     segments: BTreeMap<i64, Digest>,
 }
@@ -36,7 +36,7 @@ pub(super) struct Digest {
     has_producers: bool,
 }
 
-impl Walked {
+impl HeaderDigests {
     pub(super) fn add(&self, digest: &mut Digest, header: &BatchHeader) {
         let mut hasher = self.hashes.build_hasher();
         hasher.write_u64(digest.hash);
@@ -64,7 +64,7 @@ impl Walked {
 }
 
 /// Where the newest records of keys lie.
-pub(super) struct Newest {
+pub(super) struct LatestOffsets {
     from: i64,
     /// Past it the map knows nothing.
     to: i64,
@@ -73,14 +73,14 @@ pub(super) struct Newest {
     bits: Vec<u64>,
 }
 
-impl Newest {
+impl LatestOffsets {
     /// Of the keys of a map that was filled from offset `from` on.
-    pub(super) fn of(map: &OffsetMap, from: i64) -> Newest {
+    pub(super) fn of(map: &OffsetMap, from: i64) -> LatestOffsets {
         let to = map.latest_offset() + 1;
         let span = u64::try_from(to - from).unwrap_or(0);
         let shift = (0..u64::BITS).find(|shift| span >> shift < BITS_MAX).unwrap_or(0);
         let words = usize::try_from((span >> shift) / 64 + 1).unwrap_or(0);
-        let mut newest = Newest { from, to, shift, bits: vec![0; words] };
+        let mut newest = LatestOffsets { from, to, shift, bits: vec![0; words] };
         for offset in map.offsets() {
             let (word, bit) = newest.place(offset);
             if let Some(word) = newest.bits.get_mut(word) {
@@ -146,7 +146,7 @@ mod tests {
             // The newest of the ten keys of each hundred are its last ten offsets.
             map.put(map.hash(&(offset / 100 * 10 + offset % 10).to_le_bytes()), offset);
         }
-        let newest = Newest::of(&map, 100);
+        let newest = LatestOffsets::of(&map, 100);
         for base in 0..1_010 {
             for records in [1, 3, 64, 90, 130] {
                 let offsets = base..base + records;
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn a_header_that_is_not_what_it_was_gives_another_digest() {
-        let walked = Walked::default();
+        let walked = HeaderDigests::default();
         let digest = |headers: &[BatchHeader]| {
             let mut digest = Digest::default();
             headers.iter().for_each(|header| walked.add(&mut digest, header));
@@ -184,10 +184,10 @@ mod tests {
         let mut map = OffsetMap::new(1 << 20, 1_000);
         // The newest record of the only key is the last one.
         (0..100).for_each(|offset| assert!(map.put(map.hash(b"key"), offset)));
-        let newest = Newest::of(&map, 0);
+        let newest = LatestOffsets::of(&map, 0);
         let records = |headers: &[BatchHeader]| {
             let mut digest = Digest::default();
-            headers.iter().for_each(|header| Walked::default().add(&mut digest, header));
+            headers.iter().for_each(|header| HeaderDigests::default().add(&mut digest, header));
             newest.dead_records(&digest, 50)
         };
         let dead = [header(0, 10), header(10, 20)];
@@ -207,7 +207,7 @@ mod tests {
         for number in 0..1_000_i64 {
             map.put(map.hash(&number.to_le_bytes()), offset(number));
         }
-        let newest = Newest::of(&map, 0);
+        let newest = LatestOffsets::of(&map, 0);
         assert!(newest.bits.len() as u64 <= BITS_MAX / 64 + 1);
         assert!((0..1_000).all(|number| !newest.is_dead(&header(offset(number), 1))));
         assert!(newest.is_dead(&header(offset(1) / 2, 100)));

@@ -5,16 +5,16 @@
 
 #![forbid(unsafe_code)]
 
-use super::dead::{Digest, Walked};
+use super::dead::{Digest, HeaderDigests};
 use super::map::{KeyHash, OffsetMap};
 use super::plan::Plan;
 use crate::format::{Batch, BatchFault};
 
 /// A map that is being filled, by a walk over segments in order.
-pub(super) struct Filling<'a> {
+pub(super) struct MapBuilder<'a> {
     map: &'a mut OffsetMap,
     plan: Plan,
-    walked: Walked,
+    walked: HeaderDigests,
     /// Of the segment at hand.
     digest: Digest,
     /// Of the batch at hand.
@@ -22,12 +22,12 @@ pub(super) struct Filling<'a> {
     full: bool,
 }
 
-impl<'a> Filling<'a> {
+impl<'a> MapBuilder<'a> {
     /// Begins with an empty map.
-    pub(super) fn new(map: &'a mut OffsetMap, plan: Plan) -> Filling<'a> {
+    pub(super) fn new(map: &'a mut OffsetMap, plan: Plan) -> MapBuilder<'a> {
         map.clear();
-        let (walked, digest) = (Walked::default(), Digest::default());
-        Filling { map, plan, walked, digest, hashes: Vec::new(), full: false }
+        let (walked, digest) = (HeaderDigests::default(), Digest::default());
+        MapBuilder { map, plan, walked, digest, hashes: Vec::new(), full: false }
     }
 
     /// Begins the segment from offset `base` up to `next`. True if all its batches are wanted.
@@ -73,7 +73,7 @@ impl<'a> Filling<'a> {
     }
 
     /// What was learned of the segments that were read whole.
-    pub(super) fn finish(self) -> Walked {
+    pub(super) fn finish(self) -> HeaderDigests {
         self.walked
     }
 }

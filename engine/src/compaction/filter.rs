@@ -8,17 +8,17 @@
 
 #![forbid(unsafe_code)]
 
-use super::dead::{Newest, Walked};
+use super::dead::{HeaderDigests, LatestOffsets};
 use super::map::{KeyHash, OffsetMap};
-use super::transactions::{Cleaned, History};
-use crate::format::{Batch, BatchFault, BatchHeader, Kept, Record, Rewriter};
+use super::transactions::{CleanedTransactions, History};
+use crate::format::{Batch, BatchFault, BatchHeader, Record, RetainedRecord, Rewriter};
 use crate::planted::{Bug, planted};
 
 /// What decides about batches.
 pub(super) struct Filter<'a> {
     pub(super) map: &'a OffsetMap,
-    pub(super) walked: &'a Walked,
-    pub(super) newest: &'a Newest,
+    pub(super) walked: &'a HeaderDigests,
+    pub(super) newest: &'a LatestOffsets,
     pub(super) history: &'a History,
     /// Unix ms.
     pub(super) now_ms: i64,
@@ -35,7 +35,7 @@ pub(super) struct Filter<'a> {
 
 /// What became of a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Fate {
+pub(super) enum BatchOutcome {
     /// Written as it was.
     Same,
     /// Written with fewer records, or with a delete horizon.
@@ -52,9 +52,9 @@ impl Filter<'_> {
     pub(super) fn apply(
         &mut self,
         batch: &Batch<'_>,
-        cleaned: &mut Cleaned<'_>,
+        cleaned: &mut CleanedTransactions<'_>,
         out: &mut Vec<u8>,
-    ) -> Result<Fate, BatchFault> {
+    ) -> Result<BatchOutcome, BatchFault> {
         let header = batch.header();
         let control = header.attributes.is_control();
         let can_discard = cleaned.on_batch(batch)?;
@@ -66,7 +66,7 @@ impl Filter<'_> {
             return Ok(self.emptied(header, out));
         }
         let decoded = batch.decode()?;
-        let mut kept: Vec<Kept<'_>> = Vec::with_capacity(room_for(header));
+        let mut kept: Vec<RetainedRecord<'_>> = Vec::with_capacity(room_for(header));
         let mut records = decoded.records();
         self.hashes.clear();
         while let Some(next) = records.next_with_bytes() {
@@ -91,7 +91,7 @@ impl Filter<'_> {
         let starts_horizon = (tombstones || (control && can_discard)) && horizon.is_none();
         if !starts_horizon && i32::try_from(kept.len()) == Ok(header.record_count) {
             out.extend_from_slice(batch.bytes());
-            return Ok(Fate::Same);
+            return Ok(BatchOutcome::Same);
         }
         let horizon = match starts_horizon {
             true => Some(self.now_ms.saturating_add_unsigned(self.delete_retention_ms)),
@@ -102,16 +102,16 @@ impl Filter<'_> {
         if rewritten.is_err() {
             out.truncate(start);
         }
-        rewritten.map(|()| Fate::Changed)
+        rewritten.map(|()| BatchOutcome::Changed)
     }
 
     /// As [`Filter::apply`], for a data batch of which it is known that no record stays.
     pub(super) fn pass_over(
         &mut self,
         header: &BatchHeader,
-        cleaned: &mut Cleaned<'_>,
+        cleaned: &mut CleanedTransactions<'_>,
         out: &mut Vec<u8>,
-    ) -> Fate {
+    ) -> BatchOutcome {
         cleaned.on_data(header);
         self.records_read += u64::try_from(header.record_count).unwrap_or(0);
         self.emptied(header, out)
@@ -130,18 +130,18 @@ impl Filter<'_> {
         newest && (record.value.is_some() || in_time)
     }
 
-    fn emptied(&self, header: &BatchHeader, out: &mut Vec<u8>) -> Fate {
+    fn emptied(&self, header: &BatchHeader, out: &mut Vec<u8>) -> BatchOutcome {
         let stays = header.next_offset() == self.upper_bound
             || (header.producer_id >= 0 && self.history.is_last_of_producer(header));
         if !stays {
-            return Fate::Gone;
+            return BatchOutcome::Gone;
         }
         let start = out.len();
         match Rewriter::empty(header, out) {
-            Ok(()) => Fate::Changed,
+            Ok(()) => BatchOutcome::Changed,
             Err(_) => {
                 out.truncate(start);
-                Fate::Gone
+                BatchOutcome::Gone
             }
         }
     }

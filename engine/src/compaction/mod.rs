@@ -42,40 +42,40 @@ pub(crate) use compactor::Compactor;
 pub use find::LatestRecord;
 pub(crate) use find::last_by_key;
 pub(crate) use plan::will_be_due;
-pub(crate) use status::Latch;
+pub(crate) use status::StatusCell;
 pub use status::{CompactionRun, CompactionStatus};
 
 use crate::error::{Error, Result};
 use crate::format::Rewriter;
 use crate::io::Disk;
-use crate::log::{LogShared, SwapOrder, SwapState};
+use crate::log::{LogShared, SwapRequest, SwapState};
 use crate::producers::ProducerState;
 use crate::segment::Segment;
 use compactor::Throttle;
-use dead::{Newest, Walked};
-use fill::Filling;
+use dead::{HeaderDigests, LatestOffsets};
+use fill::MapBuilder;
 use filter::Filter;
 use map::OffsetMap;
 use plan::Plan;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use transactions::{Cleaned, History, fault_at, last_stable_offset};
+use transactions::{CleanedTransactions, History, fault_at, last_stable_offset};
 
 /// A partition, as compaction sees it: the readers' side, and its shard behind a call.
-pub(crate) trait Owner: Send + Sync {
+pub(crate) trait CompactionTarget: Send + Sync {
     fn shared(&self) -> &Arc<LogShared>;
     /// Has the shard take a step of a swap.
-    fn order(&self, order: SwapOrder) -> Result<SwapState>;
+    fn order(&self, order: SwapRequest) -> Result<SwapState>;
     /// The producers that the log remembers.
     fn producers(&self) -> Result<Vec<ProducerState>>;
     /// Waits until all sealed segments are synced.
     fn sync_sealed(&self) -> Result<()>;
     /// What is remembered of its runs.
-    fn latch(&self) -> &Latch;
+    fn latch(&self) -> &StatusCell;
 }
 
 /// What a run works with.
-pub(crate) struct Tools<'a> {
+pub(crate) struct CleanerContext<'a> {
     pub(crate) disk: &'a dyn Disk,
     pub(crate) memory_bytes: u64,
     /// Of them in use.
@@ -97,9 +97,9 @@ pub(crate) enum Outcome {
 }
 
 /// Compacts all of a partition that can be now, in as many passes as its keys need.
-pub(crate) fn compact(owner: &dyn Owner, tools: &Tools<'_>) -> Result<Outcome> {
+pub(crate) fn compact(owner: &dyn CompactionTarget, tools: &CleanerContext<'_>) -> Result<Outcome> {
     let shared = owner.shared();
-    owner.order(SwapOrder::Settle)?;
+    owner.order(SwapRequest::Settle)?;
     let cuts = shared.cleaned.cuts();
     let mut run = CompactionRun::default();
     // Read once; what comes behind is for the next run.
@@ -108,7 +108,7 @@ pub(crate) fn compact(owner: &dyn Owner, tools: &Tools<'_>) -> Result<Outcome> {
     let first = Plan::make(shared, &segments, bound, tools.now_ms)?;
     let mut map = OffsetMap::new(tools.memory_bytes, first.dirty_offsets());
     let _in_use = InUse::new(tools.map_bytes, map.memory_bytes());
-    let mut filling = Filling::new(&mut map, first);
+    let mut filling = MapBuilder::new(&mut map, first);
     let mut history = match History::read(shared, &segments, &mut filling, tools.throttle) {
         Err(_) if has_changed(shared, &segments, cuts) => return Ok(Outcome::Stale),
         history => history?,
@@ -170,8 +170,8 @@ fn has_changed(shared: &LogShared, segments: &[Arc<Segment>], cuts: u64) -> bool
 
 /// One pass: as many keys as fit the map.
 struct Pass<'a> {
-    owner: &'a dyn Owner,
-    tools: &'a Tools<'a>,
+    owner: &'a dyn CompactionTarget,
+    tools: &'a CleanerContext<'a>,
     segments: &'a [Arc<Segment>],
     plan: Plan,
     history: &'a History,
@@ -183,7 +183,7 @@ impl Pass<'_> {
     fn run(
         &self,
         map: &mut OffsetMap,
-        filled: Option<Walked>,
+        filled: Option<HeaderDigests>,
         run: &mut CompactionRun,
     ) -> Result<SwapState> {
         let shared = self.owner.shared();
@@ -191,10 +191,10 @@ impl Pass<'_> {
             Some(walked) => walked,
             None => self.fill(map)?,
         };
-        let newest = Newest::of(map, self.plan.first_dirty);
+        let newest = LatestOffsets::of(map, self.plan.first_dirty);
         let end = map.latest_offset() + 1;
         let from = self.segments.first().map_or(0, |first| first.base_offset());
-        let mut cleaned = Cleaned::new(self.history, from);
+        let mut cleaned = CleanedTransactions::new(self.history, from);
         let mut filter = Filter {
             map,
             walked: &walked,
@@ -224,14 +224,14 @@ impl Pass<'_> {
         }
         run.records_read += filter.records_read;
         run.records_kept += filter.records_kept;
-        self.owner.order(SwapOrder::Cleaned { offset: end, cuts: self.cuts })
+        self.owner.order(SwapRequest::Cleaned { offset: end, cuts: self.cuts })
     }
 
     /// Puts the keys of the dirty part into the map, until they do not fit.
-    fn fill(&self, map: &mut OffsetMap) -> Result<Walked> {
+    fn fill(&self, map: &mut OffsetMap) -> Result<HeaderDigests> {
         let first_dirty = self.plan.first_dirty;
-        let mut cleaned = Cleaned::new(self.history, first_dirty);
-        let mut filling = Filling::new(map, self.plan);
+        let mut cleaned = CleanedTransactions::new(self.history, first_dirty);
+        let mut filling = MapBuilder::new(map, self.plan);
         for (segment, next) in with_next(self.segments, self.plan.end) {
             if !filling.begin(segment.base_offset(), next) {
                 continue;

@@ -47,19 +47,19 @@ pub struct CompactionStatus {
 
 /// What is remembered between runs of a partition.
 #[derive(Default)]
-pub(crate) struct Latch {
-    state: Mutex<State>,
+pub(crate) struct StatusCell {
+    state: Mutex<CleanerState>,
 }
 
 #[derive(Default)]
-struct State {
+struct CleanerState {
     last_run: Option<CompactionRun>,
     error: Option<String>,
     /// Not to be tried again by itself.
     uncleanable: bool,
 }
 
-impl Latch {
+impl StatusCell {
     /// True if an earlier run failed in a way that another would too.
     pub(crate) fn is_uncleanable(&self) -> bool {
         self.state.lock().uncleanable
@@ -67,7 +67,7 @@ impl Latch {
 
     pub(crate) fn succeeded(&self, run: CompactionRun) {
         let last_run = Some(run);
-        let state = State { last_run, error: None, uncleanable: false };
+        let state = CleanerState { last_run, error: None, uncleanable: false };
         *self.state.lock() = state;
     }
 

@@ -11,14 +11,14 @@
 #![forbid(unsafe_code)]
 
 use super::dead::Digest;
-use super::filter::{Fate, Filter};
+use super::filter::{BatchOutcome, Filter};
 use super::scan::each_header;
-use super::transactions::{AbortedTxn, Cleaned, fault_at};
-use super::{Owner, Tools};
+use super::transactions::{AbortedTxn, CleanedTransactions, fault_at};
+use super::{CleanerContext, CompactionTarget};
 use crate::error::{Error, Result};
 use crate::format::{BatchFault, BatchHeader, HEADER_BYTES};
 use crate::io::{FileRef, OpenMode};
-use crate::log::{LogShared, Replacement, SwapOrder, SwapState, write_index};
+use crate::log::{LogShared, Replacement, SwapRequest, SwapState, write_index};
 use crate::offset::Offset;
 use crate::planted::{Bug, planted};
 use crate::segment::{IndexWriter, Segment, SegmentIndex, Tail, names};
@@ -47,13 +47,13 @@ pub(super) struct Swapped {
 /// [`Error::NoSpace`] before anything is written if there is no room for a copy; [`Error::Damaged`] if
 /// a source is; [`Error::Io`]. Until the swap has begun nothing is left behind.
 pub(super) fn clean_group(
-    owner: &dyn Owner,
-    tools: &Tools<'_>,
+    owner: &dyn CompactionTarget,
+    tools: &CleanerContext<'_>,
     group: &[Arc<Segment>],
     next_base: i64,
     cuts: u64,
     filter: &mut Filter<'_>,
-    cleaned: &mut Cleaned<'_>,
+    cleaned: &mut CleanedTransactions<'_>,
 ) -> Result<Swapped> {
     let shared = owner.shared();
     let bytes: u64 = group.iter().map(|segment| u64::from(segment.tail().bytes)).sum();
@@ -93,18 +93,22 @@ pub(super) fn clean_group(
 }
 
 /// Has the shard take the steps, and syncs the names after each.
-fn take_place(owner: &dyn Owner, tools: &Tools<'_>, replacement: Replacement) -> Result<SwapState> {
+fn take_place(
+    owner: &dyn CompactionTarget,
+    tools: &CleanerContext<'_>,
+    replacement: Replacement,
+) -> Result<SwapState> {
     let dir = &owner.shared().dir;
-    let mut state = owner.order(SwapOrder::Begin(Box::new(replacement)))?;
+    let mut state = owner.order(SwapRequest::Begin(Box::new(replacement)))?;
     while state == SwapState::SyncNames {
         if !planted(Bug::SourcesBeforeNames)
             && let Err(error) = tools.disk.sync_dir(dir)
         {
             // Past the first step this undoes nothing: the swap is settled later.
-            owner.order(SwapOrder::Undo)?;
+            owner.order(SwapRequest::Undo)?;
             return Err(Error::io("sync", dir, error));
         }
-        state = owner.order(SwapOrder::Next)?;
+        state = owner.order(SwapRequest::Next)?;
     }
     Ok(state)
 }
@@ -153,10 +157,10 @@ impl<'a> Output<'a> {
     /// Copies what stays of the sources. True if that is all of it, as it was.
     fn fill(
         &mut self,
-        tools: &Tools<'_>,
+        tools: &CleanerContext<'_>,
         group: &[Arc<Segment>],
         filter: &mut Filter<'_>,
-        cleaned: &mut Cleaned<'_>,
+        cleaned: &mut CleanedTransactions<'_>,
     ) -> Result<bool> {
         let mut same = true;
         let (walked, newest) = (filter.walked, filter.newest);
@@ -173,15 +177,15 @@ impl<'a> Output<'a> {
             each_header(self.shared, source, wanted, |header, batch| {
                 walked.add(&mut digest, header);
                 let start = self.buffer.len();
-                let fate = match batch {
+                let outcome = match batch {
                     Some(batch) => filter
                         .apply(batch, cleaned, &mut self.buffer)
                         .map_err(|fault| fault_at(source, header, fault))?,
                     None => filter.pass_over(header, cleaned, &mut self.buffer),
                 };
-                same &= fate == Fate::Same;
+                same &= outcome == BatchOutcome::Same;
                 let written = self.buffer.get(start..).unwrap_or_default();
-                if fate != Fate::Gone {
+                if outcome != BatchOutcome::Gone {
                     let header = BatchHeader::read(written)
                         .map_err(|fault| fault_at(source, header, fault))?;
                     let position = self.position(start)?;

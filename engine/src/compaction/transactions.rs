@@ -3,14 +3,14 @@
 //! One walk over the log's headers, up to the log end, finds which transactions were
 //! aborted, where one is still open, and the last batch of each producer. Of what was compacted before it checks
 //! the CRC of markers only: they alone decide that committed records go; the rest is checked when it is copied. `.txnindex` files add what
-//! they know. While a segment is cleaned, [`Cleaned`] follows its batches and markers: records of an
+//! they know. While a segment is cleaned, [`CleanedTransactions`] follows its batches and markers: records of an
 //! aborted transaction go at once, a marker when none of its transaction's batches is left (Kafka
 //! `CleanedTransactionMetadata`).
 
 #![forbid(unsafe_code)]
 
 use super::compactor::Throttle;
-use super::fill::Filling;
+use super::fill::MapBuilder;
 use super::scan::each_header;
 use super::with_next;
 use crate::error::{Error, Result};
@@ -97,7 +97,7 @@ impl History {
     pub(crate) fn read(
         shared: &LogShared,
         segments: &[Arc<Segment>],
-        filling: &mut Filling<'_>,
+        filling: &mut MapBuilder<'_>,
         throttle: &Throttle,
     ) -> Result<History> {
         let mut history = History::default();
@@ -220,7 +220,7 @@ impl History {
 }
 
 /// Follows the transactions of the batches that are read, in offset order.
-pub(crate) struct Cleaned<'a> {
+pub(crate) struct CleanedTransactions<'a> {
     /// Those that have not begun yet, by first offset.
     aborted: std::iter::Peekable<std::slice::Iter<'a, AbortedTxn>>,
     /// Where the walk begins: what ended before is over.
@@ -233,9 +233,9 @@ pub(crate) struct Cleaned<'a> {
     pub(crate) retained: Vec<AbortedTxn>,
 }
 
-impl<'a> Cleaned<'a> {
-    pub(crate) fn new(history: &'a History, from: i64) -> Cleaned<'a> {
-        Cleaned {
+impl<'a> CleanedTransactions<'a> {
+    pub(crate) fn new(history: &'a History, from: i64) -> CleanedTransactions<'a> {
+        CleanedTransactions {
             aborted: history.aborted.iter().peekable(),
             from,
             ongoing_aborted: HashMap::new(),

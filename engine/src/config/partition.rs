@@ -7,7 +7,7 @@
 
 use super::{CleanupPolicy, PartitionConfig};
 use crate::error::Result;
-use crate::format::{Asked, Codec, TimestampType};
+use crate::format::{Codec, TimestampType, ValidationRules};
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
@@ -77,13 +77,13 @@ impl PartitionSettings {
     }
 
     /// What the topic asks of records now.
-    pub(crate) fn asked(&self, now_ms: impl FnOnce() -> i64) -> Asked {
+    pub(crate) fn asked(&self, now_ms: impl FnOnce() -> i64) -> ValidationRules {
         let (keys, codec) = (self.cleanup_policy.compacts(), self.compression_type);
         let (times, append_time) = match self.message_timestamp_type {
             TimestampType::CreateTime => (self.timestamps(now_ms), None),
             TimestampType::LogAppendTime => (None, Some(now_ms())),
         };
-        Asked { keys, times, append_time, codec }
+        ValidationRules { keys, times, append_time, codec }
     }
 
     /// True if a log of this size is at a limit, or over it.

@@ -2,12 +2,12 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Core, Threads, sweep};
+use super::{Core, Threads, retention_round};
+use crate::checkpointer::Checkpointer;
 use crate::compaction::Compactor;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::io::{Disk, NICE};
-use crate::keeper::Keeper;
 use crate::registry::Registry;
 use crate::schedule::{Job, Schedule};
 use crate::scrub;
@@ -21,35 +21,36 @@ impl Core {
     /// Plans the first jobs, and starts the threads that do them.
     pub(super) fn begin_work(self: &Arc<Core>, threads: Threads) -> Result<()> {
         if self.config.retention_check_interval_ms > 0 {
-            let chores = Arc::clone(&self.chores);
+            let housekeeping = Arc::clone(&self.housekeeping);
             let is_limited = self.config.retention_total_bytes.is_some();
-            self.space.on_oversized(is_limited, move || chores.hurry(Job::KeepSize));
+            self.space.on_oversized(is_limited, move || housekeeping.hurry(Job::KeepSize));
         }
         if threads == Threads::Caller {
             return Ok(());
         }
         let ms = Duration::from_millis;
-        self.chores.hurry(Job::Recover);
-        self.chores.add_after(Job::Checkpoint, ms(self.config.checkpoint_interval_ms));
+        self.housekeeping.hurry(Job::Recover);
+        self.housekeeping.add_after(Job::Checkpoint, ms(self.config.checkpoint_interval_ms));
         let retention = ms(self.config.retention_check_interval_ms);
         if !retention.is_zero() {
-            self.chores.add_after(Job::Retain, retention.min(sweep::FIRST_AFTER));
-            let (chores, sweep) = (Arc::clone(&self.chores), Arc::clone(&self.sweep));
-            self.space.on_low(move || chores.add(Job::Retain, sweep.may_begin()));
+            self.housekeeping.add_after(Job::Retain, retention.min(retention_round::FIRST_AFTER));
+            let (housekeeping, sweep) =
+                (Arc::clone(&self.housekeeping), Arc::clone(&self.retention_runner));
+            self.space.on_low(move || housekeeping.add(Job::Retain, sweep.may_begin()));
             if self.space.is_low() {
-                self.chores.hurry(Job::Retain);
+                self.housekeeping.hurry(Job::Retain);
             }
         }
         if threads == Threads::Own {
             self.start(&self.timers, "loglane-timers", None)?;
         }
         if threads == Threads::Own || self.more.chores_thread {
-            self.start(&self.chores, "loglane-chores", Some(0))?;
+            self.start(&self.housekeeping, "loglane-chores", Some(0))?;
         }
         if self.config.scrub_bytes_per_s > 0 {
             let first = ms(self.config.scrub_interval_ms).min(scrub::FIRST_AFTER);
-            self.patient.add_after(Job::Scrub, first);
-            self.start(&self.patient, "loglane-patient", Some(NICE))?;
+            self.low_priority.add_after(Job::Scrub, first);
+            self.start(&self.low_priority, "loglane-patient", Some(NICE))?;
         }
         if threads == Threads::Own { self.begin_compaction() } else { Ok(()) }
     }
@@ -69,14 +70,14 @@ impl Core {
     fn begin_compaction(&self) -> Result<()> {
         let interval = Duration::from_millis(self.config.compaction_interval_ms);
         let Some(core) = self.me.upgrade().filter(|_| !interval.is_zero()) else { return Ok(()) };
-        core.start(&self.patient, "loglane-patient", Some(NICE))?;
+        core.start(&self.low_priority, "loglane-patient", Some(NICE))?;
         self.compactor.begin(interval);
         Ok(())
     }
 
     /// Ends what is under way in the background, and waits for it.
     pub(super) fn end_work(&self) {
-        let all = [&self.timers, &self.chores, &self.patient];
+        let all = [&self.timers, &self.housekeeping, &self.low_priority];
         all.iter().for_each(|schedule| schedule.begin_stop());
         all.iter().for_each(|schedule| schedule.stop());
         self.compactor.end();
@@ -89,16 +90,16 @@ impl Core {
             Job::Deadlines => self.polls.run_due(),
             Job::Checkpoint => {
                 self.write_files();
-                self.look_for_work();
+                self.find_work();
                 Some(ms(self.config.checkpoint_interval_ms))
             }
             Job::Snapshot => self.serve_snapshot(),
             Job::Recover => self.recover_due().then_some(RECOVER_PAUSE),
             Job::Park => self.park_some(),
-            Job::Unlink => self.keeper.unlink_now(),
+            Job::Unlink => self.checkpointer.unlink_now(),
             Job::Retain => {
                 let interval = ms(self.config.retention_check_interval_ms);
-                Some(self.sweep.work(interval, self.config.clock.as_ref(), || {
+                Some(self.retention_runner.work(interval, self.config.clock.as_ref(), || {
                     self.retain();
                     self.space.is_low()
                 }))
@@ -117,7 +118,7 @@ impl Core {
 
     /// Writes the checkpoint files, and keeps the state file from growing past what it holds.
     pub(super) fn write_files(&self) {
-        if let Err(error) = self.keeper.write_checkpoints(&self.registry) {
+        if let Err(error) = self.checkpointer.write_checkpoints(&self.registry) {
             tracing::error!(%error, "checkpoint files not written; the next round tries again");
         }
         if let Err(error) = self.state.rewrite_if_grown() {
@@ -126,9 +127,9 @@ impl Core {
     }
 
     /// Finds out what there is to recover, to park and to compact.
-    fn look_for_work(&self) {
-        self.chores.hurry(Job::Recover);
-        self.look_for_idle();
+    fn find_work(&self) {
+        self.housekeeping.hurry(Job::Recover);
+        self.find_idle();
         if !self.compactor.has_begun()
             && !self.registry.owners().is_empty()
             && let Err(error) = self.begin_compaction()
@@ -152,12 +153,12 @@ pub(super) fn compactor(
     config: &Config,
     disk: &Arc<dyn Disk>,
     schedule: &Arc<Schedule>,
-    keeper: &Arc<Keeper>,
+    checkpointer: &Arc<Checkpointer>,
     registry: &Arc<Registry>,
 ) -> Arc<Compactor> {
-    let (keeper, registry) = (Arc::clone(keeper), Arc::downgrade(registry));
+    let (checkpointer, registry) = (Arc::clone(checkpointer), Arc::downgrade(registry));
     let store_points = move || match registry.upgrade() {
-        Some(registry) => keeper.write_checkpoints(&registry),
+        Some(registry) => checkpointer.write_checkpoints(&registry),
         None => Err(Error::Closed { what: "the engine".into() }),
     };
     Arc::new(Compactor::new(

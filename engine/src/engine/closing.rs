@@ -63,7 +63,7 @@ impl Core {
             awake.iter().filter_map(|partition| partition.log_aside().ok()).collect();
         let dirs: Vec<&Path> = logs.iter().map(|log| log.dir.as_path()).collect();
         let synced = self.disk.sync_file_system(&dirs).and_then(|synced| {
-            io::check_alive(self.disk.as_ref(), &self.config.dir)?;
+            io::check_fs_health(self.disk.as_ref(), &self.config.dir)?;
             Ok(synced)
         });
         match synced {
@@ -76,8 +76,10 @@ impl Core {
     /// Makes the names durable that closes have given since their sync.
     fn sync_names(&self) -> Result<()> {
         let dir = &self.config.dir;
-        let synced =
-            self.disk.sync_file_system(&[]).and_then(|_| io::check_alive(self.disk.as_ref(), dir));
+        let synced = self
+            .disk
+            .sync_file_system(&[])
+            .and_then(|_| io::check_fs_health(self.disk.as_ref(), dir));
         synced.map_err(|e| Error::io("sync the file system of", dir, e))
     }
 }

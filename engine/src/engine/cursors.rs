@@ -5,14 +5,14 @@
 use super::{Core, Engine};
 use crate::error::{Error, Result};
 use crate::format::crc32c;
+use crate::kv::{
+    Change, ChangeKind, Cursor, RECORD_BODY_MAX, Scope, StateDamage, check_group, cursor_key,
+    partition_of,
+};
 use crate::offset::Offset;
 use crate::partition::Partition;
 use crate::registry::Entry;
-use crate::shard::{Asker, ChangeRequest, Durability, Pending, ShardHandle, pending};
-use crate::state::{
-    Change, Cursor, RECORD_BODY_MAX, Scope, StateDamage, What, check_group, cursor_key,
-    partition_of,
-};
+use crate::shard::{ChangeRequest, Durability, Pending, ShardHandle, WaitMode, pending};
 use crate::sync::Mutex;
 use crate::topic::TopicPartition;
 use std::collections::BTreeMap;
@@ -93,14 +93,14 @@ impl Engine {
     fn cursors_to_commit(
         &self,
         cursors: impl IntoIterator<Item = (TopicPartition, Cursor)>,
-    ) -> Result<(Vec<What>, Vec<Partition>)> {
+    ) -> Result<(Vec<ChangeKind>, Vec<Partition>)> {
         let now_ms = self.core.config.clock.now_ms();
         let (mut whats, mut behind) = (Vec::new(), Vec::new());
         for (name, cursor) in cursors {
             cursor.check()?;
             let entry = self.core.registry.get(&name)?;
             let value = cursor.encode(self.core.topic_id(&entry)?, now_ms);
-            whats.push(What::Put { key: cursor_key(&name), value });
+            whats.push(ChangeKind::Put { key: cursor_key(&name), value });
             if let Some(partition) = entry.touched() {
                 let read = cursor.offset.min(partition.log_end_offset());
                 if partition.durable_offset() < read {
@@ -162,7 +162,7 @@ impl Engine {
             return Err(Error::NotFound { what: format!("group {group}") });
         }
         self.core.id.check("a commit")?;
-        let pending = self.core.change_group(group, vec![What::RemoveAll])?;
+        let pending = self.core.change_group(group, vec![ChangeKind::RemoveAll])?;
         self.core.shard_of(group).wait(pending)
     }
 
@@ -173,8 +173,9 @@ impl Engine {
     /// Those of [`Engine::commit_cursors`].
     pub fn remove_cursor(&self, group: &str, partition: &TopicPartition) -> Result<()> {
         self.core.id.check("a commit")?;
-        let pending =
-            self.core.change_group(group, vec![What::Remove { key: cursor_key(partition) }])?;
+        let pending = self
+            .core
+            .change_group(group, vec![ChangeKind::Remove { key: cursor_key(partition) }])?;
         self.core.shard_of(group).wait(pending)
     }
 
@@ -197,7 +198,7 @@ impl Engine {
 
 impl Core {
     /// Starts a change of a group.
-    pub(super) fn change_group(&self, group: &str, whats: Vec<What>) -> Result<Pending<()>> {
+    pub(super) fn change_group(&self, group: &str, whats: Vec<ChangeKind>) -> Result<Pending<()>> {
         let bytes = check_changes(group, &whats)?;
         let scope = Scope::Group(group.to_owned());
         let changes = whats.into_iter().map(|what| Change { scope: scope.clone(), what }).collect();
@@ -205,7 +206,7 @@ impl Core {
         let (durability, bytes) = (Durability::Durable, bytes as u64);
         let request = ChangeRequest { changes, durability, bytes, promise };
         let shard = self.shard_of(group);
-        if !shard.send_change(None, request, Asker::of_thread()) {
+        if !shard.send_change(None, request, WaitMode::of_thread()) {
             let partition = format!("group {group}");
             return Err(Error::Busy { partition, queued: shard.capacity() });
         }
@@ -229,11 +230,11 @@ impl Core {
 }
 
 /// Checks the changes of a commit. Gives about how many bytes they have.
-fn check_changes(group: &str, whats: &[What]) -> Result<usize> {
+fn check_changes(group: &str, whats: &[ChangeKind]) -> Result<usize> {
     check_group(group)?;
-    let size = |what: &What| match what {
-        What::Put { value, .. } => CURSOR_BYTES + value.len(),
-        What::Remove { .. } | What::RemoveAll => CURSOR_BYTES,
+    let size = |what: &ChangeKind| match what {
+        ChangeKind::Put { value, .. } => CURSOR_BYTES + value.len(),
+        ChangeKind::Remove { .. } | ChangeKind::RemoveAll => CURSOR_BYTES,
     };
     let bytes: usize = whats.iter().map(size).sum();
     if bytes > RECORD_BODY_MAX {

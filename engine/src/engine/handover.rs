@@ -12,11 +12,11 @@
 
 use super::Engine;
 use crate::error::Result;
+use crate::kv::{
+    CUTS, Change, ChangeKind, Cursor, Handover, Scope, Values, check_group, cursor_key, handed_over,
+};
 use crate::log::intent;
 use crate::recovery::Mode;
-use crate::state::{
-    CUTS, Change, Cursor, Handover, Scope, Values, What, check_group, cursor_key, handed_over,
-};
 use crate::topic::TopicPartition;
 
 /// Changes that are written together.
@@ -33,13 +33,15 @@ impl Engine {
         let core = &self.core;
         if core.mode != Mode::Clean {
             for entry in core.registry.all().iter().filter(|entry| entry.ready().is_none()) {
-                if matches!(intent::read(core.disk.as_ref(), &entry.dir)?, intent::Found::Intent(_))
-                {
+                if matches!(
+                    intent::read(core.disk.as_ref(), &entry.dir)?,
+                    intent::IntentFile::Intent(_)
+                ) {
                     core.open_entry(entry)?;
                 }
             }
         }
-        let found = core.state.look(Values::to_hand_over)?;
+        let found = core.state.read(Values::to_hand_over)?;
         Ok(Handover::of(found, |name, id| {
             let entry = core.registry.get(name);
             entry.is_ok_and(|entry| core.topic_id(&entry).is_ok_and(|own| own == id))
@@ -63,7 +65,7 @@ impl Engine {
                 if let Some(value) = self.core.state.get(&scope, &key)? {
                     changes.push(Change {
                         scope,
-                        what: What::Put { key, value: handed_over(&value) },
+                        what: ChangeKind::Put { key, value: handed_over(&value) },
                     });
                 }
             }
@@ -89,7 +91,7 @@ impl Engine {
                 cursor.check()?;
                 let id = self.core.topic_id(&*self.core.registry.get(name)?)?;
                 let value = handed_over(&cursor.encode(id, cursor.committed_ms));
-                whats.push(What::Put { key: cursor_key(name), value });
+                whats.push(ChangeKind::Put { key: cursor_key(name), value });
             }
             let pending = self.core.change_group(group, whats)?;
             self.core.shard_of(group).wait(pending)?;

@@ -26,7 +26,7 @@ impl Core {
         let open = |entry: &Entry| {
             let replay = self.replay.lock().clone();
             let (partition, report) = self.open_dir(entry, self.mode, None, replay.as_deref())?;
-            self.tell_recovery(entry, &report);
+            self.report_recovery(entry, &report);
             Ok((partition, report))
         };
         entry.partition(open, |partition| {
@@ -141,7 +141,7 @@ impl Reopen for Core {
         shared.leader_epoch.raise(dormant.leader_epoch);
         shared.cut_from.store(dormant.cut_from, Ordering::Release);
         shared.indexes_rebuilt.fetch_add(dormant.indexes_rebuilt(), Ordering::Relaxed);
-        self.tell_recovery(&entry, &report);
+        self.report_recovery(&entry, &report);
         entry.add_report(report);
         Ok((shared, log))
     }

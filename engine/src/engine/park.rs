@@ -138,12 +138,12 @@ impl Core {
     }
 
     /// Finds out what is to be parked.
-    pub(super) fn look_for_idle(&self) {
+    pub(super) fn find_idle(&self) {
         let idle = self.due_to_park();
         if !idle.is_empty() {
             let tries = idle.len().div_ceil(BATCH) * TRIES as usize;
             *self.parking.lock() = Parking { idle, tries };
-            self.chores.hurry(Job::Park);
+            self.housekeeping.hurry(Job::Park);
         }
     }
 }

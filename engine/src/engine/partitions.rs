@@ -85,8 +85,9 @@ impl Engine {
         let name = retain::new_name(topic, partition)?;
         self.core.id.check("to create a partition")?;
         let mut change = self.core.topic_changes.begin(topic);
-        let numbers = partition..partition.saturating_add(1);
-        let made = self.core.create_partitions(&mut change, numbers, id, None, settings)?.pop();
+        let partition_range = partition..partition.saturating_add(1);
+        let made =
+            self.core.create_partitions(&mut change, partition_range, id, None, settings)?.pop();
         let made = made.ok_or_else(|| Error::NotFound { what: format!("partition {name}") })?;
         if self.is_in_journals(&made)
             && let Err(error) = made.reset(Offset(0))

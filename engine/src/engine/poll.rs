@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A host looks in this often, for what is due by the clock.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The event of the host's own waker; shards have their numbers.
 const WAKER: u64 = u64::MAX;
 /// Most events of one look.
@@ -115,7 +115,7 @@ impl Engine {
             let next = core.polled().filter_map(|schedule| schedule.run_due(&work)).min();
             let now = clock.monotonic();
             let within = next.map(|next| next.saturating_sub(now));
-            let within = within.map_or(LOOK_EVERY, |within| within.min(LOOK_EVERY));
+            let within = within.map_or(POLL_INTERVAL, |within| within.min(POLL_INTERVAL));
             // Both looks: a shard that rests is woken by what comes.
             let rests =
                 core.shards.iter().map(|shard| shard.rest()).fold(true, |all, one| all & one);
@@ -166,8 +166,8 @@ impl Engine {
 impl Core {
     /// The schedules whose jobs are done by polls.
     fn polled(&self) -> impl Iterator<Item = &Arc<Schedule>> {
-        let chores = Some(&self.chores).filter(|_| !self.more.chores_thread);
-        std::iter::once(&self.timers).chain(chores)
+        let housekeeping = Some(&self.housekeeping).filter(|_| !self.more.chores_thread);
+        std::iter::once(&self.timers).chain(housekeeping)
     }
 }
 

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::sweep::{Round, Scope};
+use super::retention_round::{Round, Scope};
 use super::{Core, Engine};
 use crate::config::SettingsChange;
 use crate::config::change::all_of;
@@ -237,11 +237,11 @@ impl Engine {
             return Round { failed, ..Round::default() };
         }
         let round = self.core.retain();
-        let keeper = &self.core.keeper;
-        if self.core.chores.has_thread()
-            && (round.deleted.total().segments > 0 || keeper.has_retired())
+        let checkpointer = &self.core.checkpointer;
+        if self.core.housekeeping.has_thread()
+            && (round.deleted.total().segments > 0 || checkpointer.has_retired())
         {
-            keeper.unlink_soon();
+            checkpointer.unlink_soon();
         }
         round
     }
@@ -253,13 +253,13 @@ impl Core {
         for name in self.space.take_oversized() {
             let Ok(entry) = self.registry.get(&name) else { continue };
             let Some(partition) = entry.touched() else { continue };
-            if let Err(error) = self.sweep.keep_size(partition) {
+            if let Err(error) = self.retention_runner.keep_size(partition) {
                 tracing::warn!(partition = %name, %error, "the next round of retention tries again");
             }
         }
         if self.config.retention_total_bytes.is_some() {
             // All partitions have to be looked at for it.
-            self.chores.add(Job::Retain, self.sweep.may_begin());
+            self.housekeeping.add(Job::Retain, self.retention_runner.may_begin());
         }
     }
 
@@ -274,9 +274,9 @@ impl Core {
             // After a crash they are all opened by `Job::Recover`.
             open: (self.mode == Mode::Clean).then_some(&open),
         };
-        let round = self.sweep.round(&scope, || self.chores.is_stopping());
+        let round = self.retention_runner.round(&scope, || self.housekeeping.is_stopping());
         if self.space.is_low() {
-            self.keeper.unlink_early();
+            self.checkpointer.unlink_early();
         }
         if let Err(error) = self.terms.settings.store_raised_retention() {
             tracing::warn!(%error, "a raised retention_ms is still not stored; another program would delete by the old one");

@@ -30,7 +30,7 @@ impl Engine {
         let core = &self.core;
         core.with_scope(|scope| {
             let is_busy = || core.is_busy();
-            let rest = |time| core.patient.rest(time);
+            let rest = |time| core.low_priority.rest(time);
             core.scrubber.round(scope, &mut core.scrubber.pace(bytes_per_s, &is_busy, &rest))
         })
     }
@@ -60,7 +60,7 @@ impl Core {
         let interval = Duration::from_millis(self.config.scrub_interval_ms);
         self.with_scope(|scope| {
             let is_busy = || self.is_busy();
-            let rest = |time| self.patient.rest_beside(time, &|job| self.work(job));
+            let rest = |time| self.low_priority.rest_beside(time, &|job| self.work(job));
             let pace = self.scrubber.pace(self.config.scrub_bytes_per_s, &is_busy, &rest);
             self.scrubber.work(interval, scope, pace)
         })

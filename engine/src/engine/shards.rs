@@ -4,15 +4,15 @@
 
 use super::Threads;
 use crate::callback::EngineId;
+use crate::checkpointer::Checkpointer;
 use crate::config::Config;
 use crate::error::{Error, Result};
-use crate::io::{Alive, Disk};
+use crate::io::{Disk, HealthProbe};
 use crate::journal::FileMaker;
-use crate::keeper::Keeper;
+use crate::kv::Store;
 use crate::registry::Registry;
 use crate::shard::{self, Outstanding, OutstandingMax, RetiredSink, Setup, ShardHandle};
 use crate::space::Space;
-use crate::state::Store;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(super) struct Shards<'a> {
 impl Shards<'_> {
     pub(super) fn make(
         &self,
-        keeper: &Arc<Keeper>,
+        checkpointer: &Arc<Checkpointer>,
         registry: &Arc<Registry>,
         threads: Threads,
     ) -> Result<Vec<Arc<ShardHandle>>> {
@@ -44,9 +44,9 @@ impl Shards<'_> {
                 Threads::Own | Threads::Caller => self.disk.lane(),
             };
             let lane = lane.map_err(|e| Error::io("set up a lane for", dir, e))?;
-            let retired_to = Arc::clone(keeper);
+            let retired_to = Arc::clone(checkpointer);
             let retired: RetiredSink = Arc::new(move |segments| retired_to.retire(segments));
-            let (points_to, points_of) = (Arc::clone(keeper), Arc::clone(registry));
+            let (points_to, points_of) = (Arc::clone(checkpointer), Arc::clone(registry));
             let handle = shard::build(Setup {
                 number,
                 lane,
@@ -68,12 +68,12 @@ impl Shards<'_> {
                     file_bytes: self.config.journal_file_bytes(),
                     beside: threads != Threads::Caller,
                 },
-                alive: Alive::new(self.disk.as_ref(), dir, number)
+                alive: HealthProbe::new(self.disk.as_ref(), dir, number)
                     .map_err(|e| Error::io("create a file in", dir, e))?,
                 old_journals: Arc::clone(self.old_journals),
                 state: Arc::clone(self.state),
                 events: Arc::clone(&self.space.events),
-                owner: Arc::clone(&self.space.owner),
+                owner: Arc::clone(&self.space.dir_fence),
                 engine: self.engine,
                 retired,
                 store_recovery_points: Arc::new(move || points_to.write_checkpoints(&points_of)),

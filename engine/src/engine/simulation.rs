@@ -78,7 +78,9 @@ impl Machine {
         options.check()?;
         let engine = Engine::open_on(options, disk, None, Threads::Caller)?;
         let core = &engine.core;
-        [&core.timers, &core.chores, &core.patient].iter().for_each(|schedule| schedule.simulate());
+        [&core.timers, &core.housekeeping, &core.low_priority]
+            .iter()
+            .for_each(|schedule| schedule.simulate());
         core.begin_work(Threads::Own)?;
         Ok(engine)
     }
@@ -88,7 +90,7 @@ impl Machine {
     #[must_use]
     pub fn step(&self, engine: &Engine) -> Duration {
         let core = &engine.core;
-        let schedules = [&core.timers, &core.chores, &core.patient];
+        let schedules = [&core.timers, &core.housekeeping, &core.low_priority];
         let next = schedules.iter().filter_map(|all| all.run_due(&|job| core.work(job))).min();
         if core.shards.iter().fold(false, |was_busy, shard| was_busy | shard.turn(true)) {
             return Duration::ZERO;

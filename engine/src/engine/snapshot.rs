@@ -9,16 +9,16 @@ use crate::snapshot::{DirSnapshot, Responder};
 use std::time::Duration;
 
 /// The engine looks for requests of other processes this often. A look is one system call.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// After a request it looks more often, because a backup asks again when it has copied the records.
-const LOOK_AFTER_REQUEST: Duration = Duration::from_millis(5);
+const POLL_INTERVAL_AFTER_REQUEST: Duration = Duration::from_millis(5);
 /// So many looks come that often.
-const QUICK_LOOKS: u32 = 200;
+const FAST_POLLS: u32 = 200;
 
 /// What answers the requests of other processes.
 pub(super) struct SnapshotService {
     responder: Responder,
-    quick_looks: u32,
+    fast_polls: u32,
 }
 
 impl Engine {
@@ -64,8 +64,8 @@ impl Core {
     pub(super) fn begin_snapshot_service(&self) {
         match Responder::open(self.disk.as_ref(), &self.config.dir) {
             Ok(responder) => {
-                *self.snapshots.lock() = Some(SnapshotService { responder, quick_looks: 0 });
-                self.chores.add_after(Job::Snapshot, LOOK);
+                *self.snapshots.lock() = Some(SnapshotService { responder, fast_polls: 0 });
+                self.housekeeping.add_after(Job::Snapshot, POLL_INTERVAL);
             }
             Err(error) => {
                 tracing::warn!(%error, "other processes cannot ask for a snapshot, which a backup under load needs");
@@ -79,16 +79,20 @@ impl Core {
         let service = service.as_mut()?;
         let began = self.config.clock.monotonic();
         match service.responder.respond(|| self.snapshot()) {
-            Ok(true) => service.quick_looks = QUICK_LOOKS,
-            Ok(false) => service.quick_looks = service.quick_looks.saturating_sub(1),
+            Ok(true) => service.fast_polls = FAST_POLLS,
+            Ok(false) => service.fast_polls = service.fast_polls.saturating_sub(1),
             Err(error) => {
                 tracing::warn!(%error, "another process has asked for a snapshot, which cannot be written");
-                service.quick_looks = 0;
+                service.fast_polls = 0;
             }
         }
         // However often others ask, snapshots take a fifth of the time at most.
         let rest = 4 * self.config.clock.monotonic().saturating_sub(began);
-        Some(rest.max(if service.quick_looks > 0 { LOOK_AFTER_REQUEST } else { LOOK }))
+        Some(rest.max(if service.fast_polls > 0 {
+            POLL_INTERVAL_AFTER_REQUEST
+        } else {
+            POLL_INTERVAL
+        }))
     }
 
     /// Removes the file of requests, when nothing is written any more.

@@ -3,31 +3,31 @@
 #![forbid(unsafe_code)]
 
 use super::background::compactor;
+use super::retention_round::RetentionRunner;
 use super::shards::Shards;
 use super::stored::StoredOffsets;
-use super::sweep::Sweep;
 use super::{Core, Engine, Names, Open, Threads, list, poll};
 use crate::callback::EngineId;
 use crate::checkpoint::{self, PartitionOffsets};
+use crate::checkpointer::Checkpointer;
 use crate::config::{Config, EngineOptions};
 use crate::error::{Error, Result};
 use crate::folders;
 use crate::hosts;
-use crate::io::{DirLock, Disk, MountId, OpenHere, Standing};
+use crate::io::{DirLock, Disk, LockStatus, MountId, OpenHere};
 use crate::journal::{self, Replay};
-use crate::keeper::Keeper;
+use crate::kv::{self, LastShutdown, Store};
 use crate::longpoll::LongPolls;
 use crate::membership::{self, Membership};
 use crate::recovery::Mode;
 use crate::registry::{Entry, Registry};
-use crate::retention::{Terms, open_terms};
+use crate::retention::{RetentionContext, open_terms};
 use crate::schedule::Schedule;
 use crate::scrub::Scrubber;
 use crate::segment::{OpenFiles, Windows};
 use crate::session::{self, Session};
 use crate::shard::Outstanding;
 use crate::space::Space;
-use crate::state::{self, Found, Store};
 use crate::sync::Mutex;
 use crate::topic::TopicPartition;
 use crate::topic_changes::{self, Intent, TopicChanges};
@@ -37,7 +37,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// What a directory holds when it is opened.
-struct Left {
+struct PreviousRun {
     /// Topics that a crash had interrupted the creation or the deletion of.
     interrupted: Vec<Intent>,
     names: Names,
@@ -54,8 +54,8 @@ struct Left {
     membership: Option<Membership>,
 }
 
-impl Left {
-    fn read(disk: &dyn Disk, dir: &Path, is_member: bool) -> Result<Left> {
+impl PreviousRun {
+    fn read(disk: &dyn Disk, dir: &Path, is_member: bool) -> Result<PreviousRun> {
         let marked = checkpoint::read_clean_shutdown(disk, dir)?;
         let broker_epoch = match marked {
             Some(epoch) => epoch,
@@ -91,7 +91,7 @@ impl Left {
             // After a clean close journals are leftovers.
             _ => Replay::unread(dir, &names.journals),
         };
-        let mut left = Left {
+        let mut left = PreviousRun {
             interrupted,
             names,
             offsets,
@@ -141,7 +141,7 @@ impl Left {
     }
 
     /// Forgets what is stored of topics that are gone with the crash.
-    fn forget_topics(&self, terms: &Terms) {
+    fn forget_topics(&self, terms: &RetentionContext) {
         let is_there =
             |topic: &str| self.names.partitions.iter().any(|(name, _)| name.topic() == topic);
         for Intent { topic, .. } in self.interrupted.iter().filter(|it| !is_there(&it.topic)) {
@@ -174,7 +174,8 @@ impl Left {
     /// Opens the values, and says on disk that the directory is in use: from here on a crash means recovery, also one
     /// in the middle of this open.
     fn take_over(&mut self, disk: &Arc<dyn Disk>, dir: &Path, session: &Session) -> Result<Store> {
-        let found = if self.mode == Mode::Clean { Found::Clean } else { Found::Crashed };
+        let found =
+            if self.mode == Mode::Clean { LastShutdown::Clean } else { LastShutdown::Crashed };
         if self.mode == Mode::Clean && !self.replay.paths.is_empty() {
             // Before the mark goes: a crash must not find journals that nobody reads.
             journal::remove(disk.as_ref(), dir, &self.replay.paths)?;
@@ -184,7 +185,7 @@ impl Left {
         let lives = |name: &TopicPartition| {
             partitions.binary_search_by(|(there, _)| there.cmp(name)).is_ok()
         };
-        let state = state::open(Arc::clone(disk), dir, found, &journalled, &lives)?;
+        let state = kv::open(Arc::clone(disk), dir, found, &journalled, &lives)?;
         // After a power cut the page cache is to be trusted only when all is recovered.
         let mount = session.mount.clone().filter(|_| self.mode != Mode::Crashed);
         let trusted =
@@ -227,17 +228,17 @@ fn open_files(config: &Config, disk: &Arc<dyn Disk>, threads: Threads) -> Arc<Op
     Arc::new(open_files.with_windows(windows))
 }
 
-fn keeper(
+fn checkpointer(
     config: &Config,
     disk: &Arc<dyn Disk>,
-    chores: &Arc<Schedule>,
+    housekeeping: &Arc<Schedule>,
     space: &Space,
-) -> Arc<Keeper> {
+) -> Arc<Checkpointer> {
     let (dir, clock, delay) =
         (config.dir.clone(), Arc::clone(&config.clock), config.file_delete_delay_ms);
-    let (disk, chores) = (Arc::clone(disk), Arc::clone(chores));
-    let owner = Arc::clone(&space.owner);
-    Arc::new(Keeper::new(dir, disk, clock, chores, owner, Duration::from_millis(delay)))
+    let (disk, housekeeping) = (Arc::clone(disk), Arc::clone(housekeeping));
+    let owner = Arc::clone(&space.dir_fence);
+    Arc::new(Checkpointer::new(dir, disk, clock, housekeeping, owner, Duration::from_millis(delay)))
 }
 
 impl Engine {
@@ -263,22 +264,22 @@ impl Engine {
         let (config, more, defaults) = options.into_parts();
         let (dir, clock) = (config.dir.clone(), Arc::clone(&config.clock));
         let open = Open { lock: lock.map(Arc::new), _here: OpenHere::begin() };
-        let mut left = Left::read(disk.as_ref(), &dir, more.cluster_member)?;
+        let mut left = PreviousRun::read(disk.as_ref(), &dir, more.cluster_member)?;
         let terms = Arc::new(open_terms(&dir, &defaults, &clock, &disk)?);
         let reserve = config.reserve_bytes;
         let space = Arc::new(Space::open(Arc::clone(&disk), Arc::clone(&clock), &dir, reserve)?);
         let open_files = open_files(&config, &disk, threads);
-        let [timers, chores, patient] = [(); 3].map(|()| Schedule::new(&clock));
-        let keeper = keeper(&config, &disk, &chores, &space);
+        let [timers, housekeeping, low_priority] = [(); 3].map(|()| Schedule::new(&clock));
+        let checkpointer = checkpointer(&config, &disk, &housekeeping, &space);
         let session = left.session();
         let state = Arc::new(left.take_over(&disk, &dir, &session)?);
         terms.settings.take_defaults();
         left.forget_topics(&terms);
         left.offsets.tell(&space.events, left.mode, &left.names);
-        keeper.on_deleted(left.offsets.without(&left.names));
+        checkpointer.on_deleted(left.offsets.without(&left.names));
         let registry = left.registry();
         if more.cluster_member {
-            keeper.note_first_segments(&registry);
+            checkpointer.note_first_segments(&registry);
         }
         let id = EngineId::new(&space.events);
         let outstanding = Arc::<Outstanding>::default();
@@ -294,11 +295,11 @@ impl Engine {
             space: &space,
             engine: id,
         };
-        let shards = shards.make(&keeper, &registry, threads)?;
+        let shards = shards.make(&checkpointer, &registry, threads)?;
         let polls = Arc::new(LongPolls::new(id, clock, Arc::clone(&timers)));
-        let compactor = compactor(&config, &disk, &patient, &keeper, &registry);
+        let compactor = compactor(&config, &disk, &low_priority, &checkpointer, &registry);
         let topic_changes = TopicChanges::new(&disk, &dir);
-        let sweep = Arc::new(Sweep::new(config.clock.as_ref()));
+        let retention_runner = Arc::new(RetentionRunner::new(config.clock.as_ref()));
         let scrubber = Arc::new(Scrubber::new(&disk, &config.clock, dir));
         let core = Arc::new_cyclic(|me: &Weak<Core>| Core {
             me: Weak::clone(me),
@@ -311,16 +312,16 @@ impl Engine {
             shards,
             registry,
             topic_changes,
-            keeper,
+            checkpointer,
             terms,
-            sweep,
+            retention_runner,
             outstanding,
             polls,
             compactor,
             scrubber,
             timers,
-            chores,
-            patient,
+            housekeeping,
+            low_priority,
             parking: Mutex::default(),
             snapshots: Mutex::default(),
             next_slot: AtomicUsize::new(0),
@@ -342,7 +343,7 @@ impl Engine {
             hosted: left.synced,
             replay: Mutex::new((left.mode != Mode::Clean).then(|| Arc::new(left.replay))),
         });
-        core.tell_backend();
+        core.log_backend();
         Engine::run(core, open, threads)
     }
 
@@ -376,10 +377,10 @@ impl Core {
                 || session::read(disk.as_ref(), &dir)
                     .is_ok_and(|session| session.is_none_or(|session| session.number != number))
         };
-        self.space.owner.watch(move || match lock.upgrade() {
+        self.space.dir_fence.watch(move || match lock.upgrade() {
             Some(lock) => lock.standing(&was_opened),
             // The engine is closed.
-            None => Standing::Kept,
+            None => LockStatus::Kept,
         });
     }
 }

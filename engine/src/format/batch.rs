@@ -20,7 +20,7 @@ use super::codec::Codec;
 use super::crc::crc32c;
 use super::fault::BatchFault;
 use super::record::DecodedBatch;
-use super::sent::{Asked, Correction};
+use super::validator::{Correction, ValidationRules};
 
 /// Bytes before the records.
 pub const HEADER_BYTES: usize = 61;
@@ -247,7 +247,7 @@ impl<'a> Batch<'a> {
     /// # Errors
     /// The first fault found.
     pub fn check_records(&self) -> Result<(), BatchFault> {
-        self.check_sent(&Asked::default()).map(drop)
+        self.check_sent(&ValidationRules::default()).map(drop)
     }
 
     /// As [`Batch::check_records`], for a compacted partition: every record has a key.
@@ -255,7 +255,7 @@ impl<'a> Batch<'a> {
     /// # Errors
     /// The first fault found.
     pub fn check_keyed_records(&self) -> Result<(), BatchFault> {
-        self.check_sent(&Asked { keys: true, ..Asked::default() }).map(drop)
+        self.check_sent(&ValidationRules { keys: true, ..ValidationRules::default() }).map(drop)
     }
 
     /// The records, decompressed.

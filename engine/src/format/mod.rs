@@ -16,9 +16,9 @@ mod open;
 mod recompress;
 mod record;
 mod rewrite;
-mod sent;
 mod skim;
 mod snappy;
+mod validator;
 pub(crate) mod varint;
 
 pub use batch::{Attributes, Batch, BatchHeader, Batches, HEADER_BYTES, TimestampType, stamp};
@@ -34,5 +34,5 @@ pub(crate) use record::record_at;
 pub use record::{
     ControlType, DecodedBatch, Header, HeaderBytes, Headers, HeadersBytes, Record, Records,
 };
-pub(crate) use rewrite::{Kept, Rewriter};
-pub(crate) use sent::{Asked, Correction};
+pub(crate) use rewrite::{RetainedRecord, Rewriter};
+pub(crate) use validator::{Correction, ValidationRules};

@@ -7,7 +7,7 @@
 use super::batch::{Attributes, Batch, Batches, HEADER_BYTES};
 use super::codec::{Codec, compress, inflate};
 use super::fault::BatchFault;
-use super::sent::{Correction, WHOLE_BYTES_MAX};
+use super::validator::{Correction, WHOLE_BYTES_MAX};
 use bytes::Bytes;
 
 /// Batches that were checked, one behind the other, with their records compressed as asked. A batch with more than 16 MiB of

@@ -21,7 +21,7 @@ const HORIZON_BIT: u16 = 0x40;
 const CODEC_BITS: u16 = 7;
 
 /// A record that stays, and its bytes in the batch it comes from.
-pub(crate) type Kept<'a> = (Record<'a>, &'a [u8]);
+pub(crate) type RetainedRecord<'a> = (Record<'a>, &'a [u8]);
 
 /// Buffers for writing batches again.
 #[derive(Default)]
@@ -39,7 +39,7 @@ impl Rewriter {
     pub(crate) fn rewrite(
         &mut self,
         header: &BatchHeader,
-        kept: &[Kept<'_>],
+        kept: &[RetainedRecord<'_>],
         delete_horizon: Option<i64>,
         out: &mut Vec<u8>,
     ) -> Result<(), BatchFault> {
@@ -165,7 +165,7 @@ mod tests {
             let decoded = before.decode().unwrap();
             let mut records = decoded.records();
             let all = std::iter::from_fn(|| records.next_with_bytes()).map(Result::unwrap);
-            let kept: Vec<Kept<'_>> = all.filter(|(r, _)| r.offset % 2 == 1).collect();
+            let kept: Vec<RetainedRecord<'_>> = all.filter(|(r, _)| r.offset % 2 == 1).collect();
             for horizon in [None, Some(99_000)] {
                 let mut out = b"before".to_vec();
                 Rewriter::default().rewrite(before.header(), &kept, horizon, &mut out).unwrap();
@@ -199,7 +199,7 @@ mod tests {
             let decoded = before.decode().unwrap();
             let mut records = decoded.records();
             let all = std::iter::from_fn(|| records.next_with_bytes()).map(Result::unwrap);
-            let kept: Vec<Kept<'_>> = all.filter(|(r, _)| r.offset != 1_002).collect();
+            let kept: Vec<RetainedRecord<'_>> = all.filter(|(r, _)| r.offset != 1_002).collect();
             let mut out = Vec::new();
             Rewriter::default().rewrite(before.header(), &kept, None, &mut out).unwrap();
             let after = Batch::check(&out).unwrap();

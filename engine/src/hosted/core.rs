@@ -5,16 +5,16 @@
 mod settle;
 
 use super::recover::recover;
-use super::{Cutting, LogPlace, LogState, SegmentJournalConfig, Shared, is_clean};
+use super::{LogPlace, LogState, SegmentJournalConfig, Shared, TruncationState, is_clean};
 use crate::checkpoint::{self, PartitionOffsets};
 use crate::engine::Threads;
 use crate::error::{Error, Result};
 use crate::format::Batch;
 use crate::hosts::{self, SYNCED, synced_of};
-use crate::io::{Alive, Clock, Disk, FileRef, OpenMode};
+use crate::io::{Clock, Disk, FileRef, HealthProbe, OpenMode};
 use crate::journal::{
-    self, Availability, CATCH_UP_BYTES_MAX, Committer, EntryKind, FILES, FileMaker, JournalFiles,
-    JournalOrder, Mark, Reaped, Stretch, is_journal_name, session_of,
+    self, Availability, CATCH_UP_BYTES_MAX, Committer, EntryKind, EntryRef, FILES, FileMaker,
+    JournalFiles, JournalOrder, Mark, Reaped, is_journal_name, session_of,
 };
 use crate::offset::FilePosition;
 use crate::planted::{Bug, planted};
@@ -45,7 +45,7 @@ pub(super) struct Core {
     dir: PathBuf,
     commit: Committer,
     shared: Arc<Shared>,
-    logs: BTreeMap<usize, Followed>,
+    logs: BTreeMap<usize, TrackedLog>,
     /// Logs with something that was not taken.
     waiting: BTreeSet<usize>,
     /// Bytes in the open frame.
@@ -65,7 +65,7 @@ pub(super) struct Core {
 }
 
 /// A log, as far as the journal has followed it.
-struct Followed {
+struct TrackedLog {
     state: Arc<LogState>,
     topic_id: Option<Uuid>,
     /// All below was handed to the journal or synced.
@@ -82,7 +82,7 @@ struct Followed {
     synced: LogPlace,
     /// The disk has begun on this segment up to here.
     written_back: (i64, u32),
-    sync: Option<Running>,
+    sync: Option<SyncInFlight>,
     /// The host waits for the cut that is under way.
     asked: bool,
     /// The file says that it is being truncated.
@@ -91,14 +91,14 @@ struct Followed {
     unstated: Option<LogPlace>,
 }
 
-struct Running {
+struct SyncInFlight {
     up_to: LogPlace,
     left: usize,
 }
 
 /// What became of a log's new bytes.
 #[derive(PartialEq, Eq)]
-enum Taken {
+enum JournalProgress {
     All,
     /// They wait for a frame, a sync, or the host.
     Later,
@@ -147,7 +147,7 @@ impl Core {
             beside: threads == Threads::Own,
         };
         let files = first_files(&maker, &paths)?;
-        let alive = Alive::new(disk.as_ref(), &dir, 0)
+        let alive = HealthProbe::new(disk.as_ref(), &dir, 0)
             .map_err(|e| Error::io("create a file in", &dir, e))?;
         let mut commit = Committer::new(0, lane, maker, alive, FRAME_BYTES_WORTH);
         commit.add_files(files);
@@ -225,11 +225,11 @@ impl Core {
         any |= !told.is_empty();
         self.follow(told)?;
         (self.lost_sight, self.draining) = (false, false);
-        let wants_cut = |number: &usize| self.logs.get(number).is_some_and(Followed::wants_cut);
+        let wants_cut = |number: &usize| self.logs.get(number).is_some_and(TrackedLog::wants_cut);
         let (cuts, others): (Vec<usize>, Vec<usize>) =
             std::mem::take(&mut self.waiting).into_iter().partition(wants_cut);
         for number in cuts.into_iter().chain(others) {
-            if self.draining || self.take(number)? == Taken::Later {
+            if self.draining || self.take(number)? == JournalProgress::Later {
                 self.waiting.insert(number);
             }
         }
@@ -237,7 +237,7 @@ impl Core {
             // Once for all partitions of a topic.
             self.write_stated()?;
         }
-        if !self.commit.should_gather(self.open_bytes) {
+        if !self.commit.should_accumulate(self.open_bytes) {
             self.submit();
         }
         self.checkpoint()?;
@@ -270,7 +270,7 @@ impl Core {
             another |= stated.is_some_and(|stated| synced_of(stated) > start.offset.0);
             self.logs.insert(
                 number,
-                Followed {
+                TrackedLog {
                     topic_id: None,
                     taken: start,
                     rolled: VecDeque::new(),
@@ -299,21 +299,21 @@ impl Core {
     }
 
     /// Hands what is new of a log to the journal, or has it synced.
-    fn take(&mut self, number: usize) -> Result<Taken> {
-        let Some(log) = self.logs.get_mut(&number) else { return Ok(Taken::All) };
+    fn take(&mut self, number: usize) -> Result<JournalProgress> {
+        let Some(log) = self.logs.get_mut(&number) else { return Ok(JournalProgress::All) };
         let (end, folder) = {
             let mut told = log.state.told();
             if told.released {
                 drop(told);
                 self.forget(number);
-                return Ok(Taken::All);
+                return Ok(JournalProgress::All);
             }
-            if told.cut.is_some() || matches!(told.cutting, Cutting::Asked(_)) {
+            if told.cut.is_some() || matches!(told.cutting, TruncationState::Asked(_)) {
                 drop(told);
                 return self.cut(number);
             }
-            if log.says_cut && told.cutting == Cutting::Done {
-                return Ok(Taken::Later);
+            if log.says_cut && told.cutting == TruncationState::Done {
+                return Ok(JournalProgress::Later);
             }
             log.rolled.extend(told.rolled.drain(..));
             (told.end, self.dir.join(&told.folder))
@@ -326,18 +326,18 @@ impl Core {
         }
         if log.sync.is_some() {
             // A stretch behind it would count before it does.
-            return Ok(Taken::Later);
+            return Ok(JournalProgress::Later);
         }
         if let Some(place) = log.unstated {
             // Without a byte: only that the log is on disk up to there.
             let from = place.position;
             self.buffer.clear();
             match self.add_stretch(number, place, from)? {
-                Stretched::Yes => {}
-                Stretched::Later | Stretched::No => return Ok(Taken::Later),
+                FrameOutcome::Yes => {}
+                FrameOutcome::Later | FrameOutcome::No => return Ok(JournalProgress::Later),
             }
         }
-        let Some(log) = self.logs.get_mut(&number) else { return Ok(Taken::All) };
+        let Some(log) = self.logs.get_mut(&number) else { return Ok(JournalProgress::All) };
         log.unstated = None;
         if new_bytes(log, end) > CATCH_UP_BYTES_MAX.into() {
             return self.sync(number, end, &folder);
@@ -349,9 +349,9 @@ impl Core {
             let length = next.position.0.saturating_sub(from.0);
             if length > 0 {
                 match self.journal_stretch(number, next, from, length, &folder)? {
-                    Stretched::Yes => {}
-                    Stretched::Later => return Ok(Taken::Later),
-                    Stretched::No => return self.sync(number, end, &folder),
+                    FrameOutcome::Yes => {}
+                    FrameOutcome::Later => return Ok(JournalProgress::Later),
+                    FrameOutcome::No => return self.sync(number, end, &folder),
                 }
             }
             let Some(log) = self.logs.get_mut(&number) else { break };
@@ -360,7 +360,7 @@ impl Core {
                 break;
             }
         }
-        Ok(Taken::All)
+        Ok(JournalProgress::All)
     }
 
     /// Reads a stretch back and puts it into a frame.
@@ -371,26 +371,26 @@ impl Core {
         from: FilePosition,
         length: u32,
         folder: &Path,
-    ) -> Result<Stretched> {
-        let Some(log) = self.logs.get_mut(&number) else { return Ok(Stretched::Later) };
+    ) -> Result<FrameOutcome> {
+        let Some(log) = self.logs.get_mut(&number) else { return Ok(FrameOutcome::Later) };
         let base = next.segment_base.0;
         let file = open_segment(self.disk.as_ref(), &mut log.files, folder, base)?;
         let Some(file) = file.cloned() else {
             self.lost_sight = true;
-            return Ok(Stretched::Later);
+            return Ok(FrameOutcome::Later);
         };
         self.buffer.resize(length as usize, 0);
         let read = file.read_exact_at(&mut self.buffer, from.0.into());
         if read.is_err() || !are_batches(&self.buffer) {
             if log.state.told().cut.is_some() {
                 // They were cut away while they were read.
-                return Ok(Stretched::Later);
+                return Ok(FrameOutcome::Later);
             }
             // A sync does not care what they are; a frame with them would end the journal for all.
-            return Ok(Stretched::No);
+            return Ok(FrameOutcome::No);
         }
         let stretched = self.add_stretch(number, next, from)?;
-        if stretched == Stretched::Yes {
+        if stretched == FrameOutcome::Yes {
             self.write_back(number, &file, base, from.0 + length);
         }
         Ok(stretched)
@@ -413,13 +413,13 @@ impl Core {
         number: usize,
         next: LogPlace,
         from: FilePosition,
-    ) -> Result<Stretched> {
-        let Some(log) = self.logs.get_mut(&number) else { return Ok(Stretched::Later) };
+    ) -> Result<FrameOutcome> {
+        let Some(log) = self.logs.get_mut(&number) else { return Ok(FrameOutcome::Later) };
         let folder = self.dir.join(&log.state.told().folder);
         if log.topic_id.is_none() {
             log.topic_id = checkpoint::read_topic_id(self.disk.as_ref(), &folder)?;
         }
-        let stretch = Stretch {
+        let stretch = EntryRef {
             kind: EntryKind::Append,
             partition: &log.state.name,
             topic_id: log.topic_id,
@@ -433,17 +433,17 @@ impl Core {
             let is_same = self.commit.journal.stats().frames == frames;
             self.open_bytes = if is_same { self.open_bytes } else { 0 } + self.buffer.len() as u64;
             log.in_frames.push_back(next);
-            return Ok(Stretched::Yes);
+            return Ok(FrameOutcome::Yes);
         }
         Ok(match self.commit.journal.availability() {
-            Availability::Busy => Stretched::Later,
-            Availability::Ready | Availability::Off => Stretched::No,
+            Availability::Busy => FrameOutcome::Later,
+            Availability::Ready | Availability::Off => FrameOutcome::No,
         })
     }
 
     /// Starts a sync of all that a log has unsynced up to `end`.
-    fn sync(&mut self, number: usize, end: LogPlace, folder: &Path) -> Result<Taken> {
-        let Some(log) = self.logs.get_mut(&number) else { return Ok(Taken::All) };
+    fn sync(&mut self, number: usize, end: LogPlace, folder: &Path) -> Result<JournalProgress> {
+        let Some(log) = self.logs.get_mut(&number) else { return Ok(JournalProgress::All) };
         let bases = log.rolled.iter().map(|place| place.segment_base.0);
         for base in bases.chain([log.taken.segment_base.0, end.segment_base.0]).collect::<Vec<_>>()
         {
@@ -452,7 +452,7 @@ impl Core {
                 && base == end.segment_base.0
             {
                 self.lost_sight = true;
-                return Ok(Taken::Later);
+                return Ok(JournalProgress::Later);
             }
         }
         if log.named < end.segment_base.0 {
@@ -460,12 +460,12 @@ impl Core {
             log.named = end.segment_base.0;
         }
         self.commit.sync_started();
-        log.sync = Some(Running { up_to: end, left: log.files.len() });
+        log.sync = Some(SyncInFlight { up_to: end, left: log.files.len() });
         self.shared.counts.syncs.fetch_add(log.files.len() as u64, Ordering::Relaxed);
         for file in log.files.values() {
             self.commit.sync(Arc::clone(file), number as u64);
         }
-        Ok(Taken::Later)
+        Ok(JournalProgress::Later)
     }
 
     /// The host has deleted a log, or closed it.
@@ -475,7 +475,7 @@ impl Core {
             self.commit.sync_ended();
         }
         self.commit.due().remove(&number);
-        self.commit.look_again();
+        self.commit.note_progress();
         self.stated.remove(&log.state.name);
         self.forgot = true;
     }
@@ -534,15 +534,15 @@ impl Core {
     /// Sees to it that journal files can be used again.
     fn checkpoint(&mut self) -> Result<()> {
         let logs = &self.logs;
-        let synced = |number| logs.get(&number).map(|log: &Followed| log.synced.offset.0);
+        let synced = |number| logs.get(&number).map(|log: &TrackedLog| log.synced.offset.0);
         self.commit.free_files(synced, || {
             if planted(Bug::HostedUnstated) {
                 return Ok(());
             }
             // Of a log that is being truncated the file says so until that is done.
-            let settled = |log: &&Followed| {
+            let settled = |log: &&TrackedLog| {
                 let told = log.state.told();
-                told.cut.is_none() && told.cutting == Cutting::No
+                told.cut.is_none() && told.cutting == TruncationState::No
             };
             let stated = logs.values().filter(settled);
             self.stated.extend(stated.map(|log| (log.state.name.clone(), log.synced.offset.0)));
@@ -554,7 +554,9 @@ impl Core {
             };
             let (end, folder) = {
                 let told = log.state.told();
-                if told.cut.is_some() || told.released || matches!(told.cutting, Cutting::Asked(_))
+                if told.cut.is_some()
+                    || told.released
+                    || matches!(told.cutting, TruncationState::Asked(_))
                 {
                     continue;
                 }
@@ -578,17 +580,17 @@ fn first_files(maker: &FileMaker, left: &[PathBuf]) -> Result<JournalFiles> {
 
 /// Whether a stretch went into a frame.
 #[derive(PartialEq, Eq)]
-enum Stretched {
+enum FrameOutcome {
     Yes,
     Later,
     /// Only a sync can make it durable.
     No,
 }
 
-impl Followed {
+impl TrackedLog {
     fn wants_cut(&self) -> bool {
         let told = self.state.told();
-        !told.released && (told.cut.is_some() || matches!(told.cutting, Cutting::Asked(_)))
+        !told.released && (told.cut.is_some() || matches!(told.cutting, TruncationState::Asked(_)))
     }
 
     /// Gives the token of the log if it has become durable further.
@@ -605,8 +607,8 @@ impl Followed {
     /// The log is on disk as the host has it, and the journal has nothing of it. Who waits for that goes on.
     fn is_cut(&mut self, place: LogPlace, shared: &Shared) -> Option<u64> {
         let mut told = self.state.told();
-        if std::mem::take(&mut self.asked) && matches!(told.cutting, Cutting::Asked(_)) {
-            told.cutting = Cutting::Done;
+        if std::mem::take(&mut self.asked) && matches!(told.cutting, TruncationState::Asked(_)) {
+            told.cutting = TruncationState::Done;
             drop(told);
             // With the lock, or the waiter may be between its look and its sleep.
             drop(shared.news());
@@ -635,7 +637,7 @@ impl Followed {
 }
 
 /// Bytes of a log past what was taken.
-fn new_bytes(log: &Followed, end: LogPlace) -> u64 {
+fn new_bytes(log: &TrackedLog, end: LogPlace) -> u64 {
     let mut from = log.taken;
     let mut bytes = 0;
     for place in log.rolled.iter().copied().chain([end]) {

@@ -107,12 +107,12 @@ pub struct SegmentJournalStat {
 pub struct SegmentJournal {
     shared: Arc<Shared>,
     /// Taken by the close.
-    running: Mutex<Option<Running>>,
+    running: Mutex<Option<JournalThread>>,
     recovered: BTreeMap<TopicPartition, RecoveryReport>,
 }
 
 /// The thread of an open journal.
-struct Running {
+struct JournalThread {
     thread: JoinHandle<()>,
     _here: OpenHere,
 }
@@ -159,7 +159,7 @@ impl SegmentJournal {
         let shared = Arc::clone(core.shared());
         let thread = io::start_thread("loglane-hosted", move || core.run())
             .map_err(|e| Error::io("start a thread for", &config.dir, e))?;
-        let running = Mutex::new(Some(Running { thread, _here: here }));
+        let running = Mutex::new(Some(JournalThread { thread, _here: here }));
         Ok(SegmentJournal { shared, running, recovered })
     }
 
@@ -253,14 +253,14 @@ impl HostedLog {
     /// As [`SegmentJournal::wait`].
     pub fn before_cut(&self, offset: Offset) -> Result<()> {
         self.shared.check_process()?;
-        self.state.told().cutting = Cutting::Asked(offset);
-        self.shared.look_at(&self.state, u64::MAX);
+        self.state.told().cutting = TruncationState::Asked(offset);
+        self.shared.notify(&self.state, u64::MAX);
         let mut news = self.shared.news();
         loop {
             {
                 let told = self.state.told();
                 // Not only `Done`: beside a compaction an append may have come first, and then it is `No` again.
-                if !matches!(told.cutting, Cutting::Asked(_)) || told.released {
+                if !matches!(told.cutting, TruncationState::Asked(_)) || told.released {
                     return Ok(());
                 }
             }
@@ -275,7 +275,7 @@ impl HostedLog {
     /// time. Takes a lock for moments and never waits for the disk.
     pub fn ends_at(&self, end: LogPlace) {
         let bytes = self.state.ends_at(end);
-        self.shared.look_at(&self.state, bytes);
+        self.shared.notify(&self.state, bytes);
     }
 
     /// Everything below is on disk. Goes back in a truncation, before `ends_at` returns.
@@ -287,7 +287,7 @@ impl HostedLog {
     /// Its directory has another name now.
     pub fn renamed(&self, folder: &str) {
         self.state.told().folder = folder.to_owned();
-        self.shared.look_at(&self.state, 0);
+        self.shared.notify(&self.state, 0);
     }
 
     /// The journal forgets it, as when it is dropped: the host has deleted it, or synced all of it. Who waits in
@@ -297,7 +297,7 @@ impl HostedLog {
             return;
         }
         if !std::mem::replace(&mut self.state.told().released, true) {
-            self.shared.look_at(&self.state, 0);
+            self.shared.notify(&self.state, 0);
             // With the lock, or the waiter may be between its look and its sleep.
             drop(self.shared.news());
             self.shared.cut.notify_all();
@@ -319,7 +319,7 @@ struct Shared {
     queue: Mutex<Queue>,
     waker: Arc<Waker>,
     stop: AtomicBool,
-    news: Mutex<News>,
+    news: Mutex<Notifications>,
     /// For who waits for news: one of them takes all.
     came: Condvar,
     /// For who waits in [`HostedLog::before_cut`].
@@ -351,7 +351,7 @@ struct Counts {
 }
 
 #[derive(Default)]
-struct News {
+struct Notifications {
     /// Tokens of logs that have become durable further.
     tokens: Vec<u64>,
     /// Why nothing will any more.
@@ -382,12 +382,12 @@ impl Shared {
             name: folder.chars().take(300).collect(),
             reason: "is not the name of a partition's directory",
         })?;
-        let told = Told {
+        let told = HostReport {
             folder: folder.to_owned(),
             end,
             rolled: Vec::new(),
             cut: None,
-            cutting: Cutting::No,
+            cutting: TruncationState::No,
             durable: end,
             queued: false,
             released: false,
@@ -398,7 +398,7 @@ impl Shared {
     }
 
     /// Something is new of a log, of which `bytes` were appended.
-    fn look_at(&self, state: &Arc<LogState>, bytes: u64) {
+    fn notify(&self, state: &Arc<LogState>, bytes: u64) {
         let queued = std::mem::replace(&mut state.told().queued, true);
         let mut queue = self.queue();
         if !queued {
@@ -429,7 +429,7 @@ impl Shared {
         self.queue.lock()
     }
 
-    fn news(&self) -> MutexGuard<'_, News> {
+    fn news(&self) -> MutexGuard<'_, Notifications> {
         self.news.lock()
     }
 
@@ -441,7 +441,7 @@ impl Shared {
     fn wait(&self, tokens: &mut Vec<u64>, timeout: Duration) -> Result<()> {
         tokens.clear();
         self.check_process()?;
-        let nothing = |news: &mut News| news.tokens.is_empty() && news.ended.is_none();
+        let nothing = |news: &mut Notifications| news.tokens.is_empty() && news.ended.is_none();
         let mut news = self.came.wait_timeout_while(self.news(), timeout, nothing);
         // What became durable before the end counts.
         if news.tokens.is_empty()
@@ -461,17 +461,17 @@ struct LogState {
     number: usize,
     token: u64,
     name: TopicPartition,
-    told: Mutex<Told>,
+    told: Mutex<HostReport>,
 }
 
-struct Told {
+struct HostReport {
     folder: String,
     end: LogPlace,
     /// Ends of segments that were rolled since the journal looked, oldest first.
     rolled: Vec<LogPlace>,
     /// The log was truncated or reset since the journal looked; the lowest segment that it ended in then.
     cut: Option<Offset>,
-    cutting: Cutting,
+    cutting: TruncationState,
     durable: LogPlace,
     /// It is in the queue.
     queued: bool,
@@ -480,7 +480,7 @@ struct Told {
 
 /// Whether the host waits to truncate a log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Cutting {
+enum TruncationState {
     No,
     /// To this offset.
     Asked(Offset),
@@ -489,7 +489,7 @@ enum Cutting {
 }
 
 impl LogState {
-    fn told(&self) -> MutexGuard<'_, Told> {
+    fn told(&self) -> MutexGuard<'_, HostReport> {
         self.told.lock()
     }
 
@@ -497,8 +497,8 @@ impl LogState {
     fn ends_at(&self, end: LogPlace) -> u64 {
         let mut told = self.told();
         let before = std::mem::replace(&mut told.end, end);
-        if told.cutting == Cutting::Done {
-            told.cutting = Cutting::No;
+        if told.cutting == TruncationState::Done {
+            told.cutting = TruncationState::No;
         }
         let same_segment = end.segment_base == before.segment_base;
         let continues = match same_segment {

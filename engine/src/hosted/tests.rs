@@ -6,7 +6,7 @@
 mod kafka;
 
 use super::core::Core;
-use super::{Cutting, HostedLog, LogPlace, SegmentJournalConfig};
+use super::{HostedLog, LogPlace, SegmentJournalConfig, TruncationState};
 use crate::checkpoint;
 use crate::engine::Threads;
 use crate::error::Result;
@@ -174,9 +174,9 @@ impl HostLog {
     /// What `before_cut` does, with the journal on this thread.
     fn ask(&self, core: &mut Core, offset: i64) -> Result<()> {
         let handle = self.handle.as_ref().unwrap();
-        handle.state.told().cutting = Cutting::Asked(Offset(offset));
-        handle.shared.look_at(&handle.state, 0);
-        while handle.state.told().cutting != Cutting::Done {
+        handle.state.told().cutting = TruncationState::Asked(Offset(offset));
+        handle.shared.notify(&handle.state, 0);
+        while handle.state.told().cutting != TruncationState::Done {
             core.turn()?;
         }
         Ok(())
@@ -322,15 +322,17 @@ fn work(
             2 => {
                 // It compacts the log, and all are appended to meanwhile.
                 let handle = log.handle.as_ref().unwrap();
-                handle.state.told().cutting = Cutting::Asked(Offset(i64::MAX));
-                handle.shared.look_at(&handle.state, u64::MAX);
+                handle.state.told().cutting = TruncationState::Asked(Offset(i64::MAX));
+                handle.shared.notify(&handle.state, u64::MAX);
                 for turn in 0.. {
                     assert!(turn < 1000, "a compaction waits for ever");
                     for log in logs.iter_mut() {
                         log.append(disk.as_ref(), rng, u8::try_from(step % 251).unwrap())?;
                     }
                     core.turn()?;
-                    if logs[at].handle.as_ref().unwrap().state.told().cutting == Cutting::Done {
+                    if logs[at].handle.as_ref().unwrap().state.told().cutting
+                        == TruncationState::Done
+                    {
                         break;
                     }
                 }

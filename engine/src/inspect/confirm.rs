@@ -15,38 +15,38 @@ use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 
 /// Looks in a row with the same finding and the same files, after which it counts.
-const STEADY_LOOKS: u32 = 2;
+const STEADY_PASSES: u32 = 2;
 /// Looks in a row with the same finding after which it counts even if its files change during each. Otherwise a writer that
 /// truncates all the time would hide the damage in its active segment.
-const REPEATED_LOOKS: u32 = 10;
+const REPEATED_PASSES: u32 = 10;
 /// After so many looks, what has not been confirmed is taken for the writer's work.
-const LOOKS_MAX: u32 = 30;
+const PASSES_MAX: u32 = 30;
 
 /// Files that can be checked while another process changes them.
 pub(super) trait Subject {
     /// Which files there are at one time.
-    type Moment;
+    type Listing;
     /// Something that looks like damage.
     type Suspect: Eq + Hash;
 
-    fn moment(&mut self) -> Result<Self::Moment>;
+    fn listing(&mut self) -> Result<Self::Listing>;
 
-    /// Checks the files. All that it assumes of them comes from `moment`.
-    fn look(&mut self, moment: &Self::Moment) -> Result<Look<Self::Suspect>>;
+    /// Checks the files. All that it assumes of them comes from `listing`.
+    fn check(&mut self, listing: &Self::Listing) -> Result<CheckPass<Self::Suspect>>;
 
     /// True if the files that a finding rests on are the same at both times.
-    fn is_steady(suspect: &Self::Suspect, before: &Self::Moment, after: &Self::Moment) -> bool;
+    fn is_steady(suspect: &Self::Suspect, before: &Self::Listing, after: &Self::Listing) -> bool;
 }
 
 /// The result of one look.
-pub(super) struct Look<S> {
+pub(super) struct CheckPass<S> {
     pub(super) suspects: HashSet<S>,
-    pub(super) reach: Reach,
+    pub(super) reach: Coverage,
 }
 
 /// How far a look came.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum Coverage {
     Everything,
     /// Some files were gone, and others may have taken their place.
     Partly,
@@ -64,16 +64,16 @@ struct Streak {
 /// Looks until each finding is confirmed or gone. Returns the findings of the last look that count.
 pub(super) fn confirm<S: Subject>(subject: &mut S) -> Result<HashSet<S::Suspect>> {
     let counts =
-        |streak: &Streak| streak.steady >= STEADY_LOOKS || streak.repeated >= REPEATED_LOOKS;
+        |streak: &Streak| streak.steady >= STEADY_PASSES || streak.repeated >= REPEATED_PASSES;
     let mut streaks: HashMap<S::Suspect, Streak> = HashMap::new();
-    let mut before = subject.moment()?;
-    for _ in 0..LOOKS_MAX {
-        let Look { mut suspects, reach } = subject.look(&before)?;
-        if suspects.is_empty() && reach != Reach::Partly {
+    let mut before = subject.listing()?;
+    for _ in 0..PASSES_MAX {
+        let CheckPass { mut suspects, reach } = subject.check(&before)?;
+        if suspects.is_empty() && reach != Coverage::Partly {
             return Ok(suspects);
         }
-        let after = subject.moment()?;
-        if reach == Reach::Stopped {
+        let after = subject.listing()?;
+        if reach == Coverage::Stopped {
             suspects.retain(|suspect| S::is_steady(suspect, &before, &after));
             return Ok(suspects);
         }
@@ -83,7 +83,7 @@ pub(super) fn confirm<S: Subject>(subject: &mut S) -> Result<HashSet<S::Suspect>
             (suspect, Streak { repeated: repeated + 1, steady })
         };
         streaks = suspects.into_iter().map(longer).collect();
-        if reach == Reach::Everything && streaks.values().all(counts) {
+        if reach == Coverage::Everything && streaks.values().all(counts) {
             break;
         }
         before = after;

@@ -8,7 +8,7 @@
 
 mod confirm;
 mod index;
-mod moment;
+mod listing;
 mod partition;
 mod segment;
 mod snapshot;

@@ -1,15 +1,15 @@
 //! All files of one partition, while its writer may be at work.
 //!
-//! A look checks the files as one [`Moment`] has them, and [`confirm`] decides which of its findings count. What is left then is a state
+//! A look checks the files as one [`Listing`] has them, and [`confirm`] decides which of its findings count. What is left then is a state
 //! that the files really had. It is damage unless a writer leaves it between two of its steps: such a state is what a kill would
 //! leave, and it is a note. After a crash of the machine the next open mends more, from journals for example. What it would find
 //! tells which findings are damage ([`NextOpen`]).
 
 #![forbid(unsafe_code)]
 
-use super::confirm::{Look, Reach, Subject, confirm};
-use super::moment::{Basis, Moment, Session};
-use super::segment::{self, Expected, Walked};
+use super::confirm::{CheckPass, Coverage, Subject, confirm};
+use super::listing::{Listing, SegmentVersion, Session};
+use super::segment::{self, Expected, SegmentFindings};
 use super::verify::{Finding, NEXT_OPEN, PartitionFindings, RESTORE, Severity, State};
 use super::{base_offset_of, epochs_on, read_whole};
 use crate::checkpoint;
@@ -27,7 +27,7 @@ const RESTORE_ID: &str = "restore the file: Kafka gives a topic without an id aw
 const REMOVE: &str = "remove the file while the log is closed: it is made from the log";
 
 /// Where a partition is, and what can be asked about it.
-pub(super) struct Place<'a> {
+pub(super) struct PartitionLocation<'a> {
     pub(super) disk: &'a dyn Disk,
     pub(super) dir: &'a Path,
     pub(super) data_dir: &'a Path,
@@ -39,13 +39,13 @@ pub(super) struct Place<'a> {
 
 /// Checks a partition, and begins again if its topic is deleted and made anew meanwhile.
 pub(super) fn check(
-    mut place: Place<'_>,
+    mut place: PartitionLocation<'_>,
     state: State,
     progress: &mut dyn FnMut(u64) -> bool,
 ) -> Result<PartitionFindings> {
     let (disk, dir) = (place.disk, place.dir);
     let gone = || Error::NotFound { what: format!("partition directory {}", dir.display()) };
-    let folder = || super::moment::present(disk, dir)?.ok_or_else(gone);
+    let folder = || super::listing::present(disk, dir)?.ok_or_else(gone);
     loop {
         let before = folder()?;
         let mut check = Check {
@@ -67,13 +67,13 @@ pub(super) fn check(
 
 /// The check of one partition.
 struct Check<'c, 'p> {
-    place: &'c mut Place<'p>,
+    place: &'c mut PartitionLocation<'p>,
     state: State,
     progress: &'c mut dyn FnMut(u64) -> bool,
     /// The session and the last segment at the first moment. Later segments are not checked, since a writer can be faster than the check.
     first: Option<(Session, i64)>,
     /// Segments without damage. A later look reads them again only if their basis has changed.
-    whole: BTreeMap<i64, (Basis, Walked)>,
+    whole: BTreeMap<i64, (SegmentVersion, SegmentFindings)>,
     /// What the last look has found.
     found: PartitionFindings,
 }
@@ -90,49 +90,52 @@ struct Shape {
 }
 
 impl Subject for Check<'_, '_> {
-    type Moment = Moment;
+    type Listing = Listing;
     type Suspect = Finding;
 
-    fn moment(&mut self) -> Result<Moment> {
-        let Place { disk, dir, data_dir, is_live, .. } = *self.place;
+    fn listing(&mut self) -> Result<Listing> {
+        let PartitionLocation { disk, dir, data_dir, is_live, .. } = *self.place;
         let session = Session::read(disk, data_dir, is_live())?;
         // Once a writer has come the directory counts as in use, so that further ones change no basis of a sealed segment.
         let is_first = self.first.is_none_or(|(first, _)| first == session);
-        let moment = Moment::read(disk, dir, session, is_first && session.is_closed(self.state))?;
-        self.first.get_or_insert((session, moment.bases().next_back().unwrap_or(i64::MAX)));
-        Ok(moment)
+        let listing = Listing::read(disk, dir, session, is_first && session.is_closed(self.state))?;
+        self.first.get_or_insert((session, listing.bases().next_back().unwrap_or(i64::MAX)));
+        Ok(listing)
     }
 
-    fn look(&mut self, moment: &Moment) -> Result<Look<Finding>> {
+    fn check(&mut self, listing: &Listing) -> Result<CheckPass<Finding>> {
         self.found = PartitionFindings::default();
-        let epochs = self.small_files(moment)?;
+        let epochs = self.small_files(listing)?;
         // A writer stores the epochs later than the batches.
-        let epochs = if moment.is_closed { epochs } else { Vec::new() };
-        let (shape, reach) = self.segments(moment, &epochs)?;
-        if reach != Reach::Stopped {
+        let epochs = if listing.is_closed { epochs } else { Vec::new() };
+        let (shape, reach) = self.segments(listing, &epochs)?;
+        if reach != Coverage::Stopped {
             self.conclude(shape);
         }
         let suspects = self.found.findings.iter().filter(|found| found.is_damage());
-        Ok(Look { suspects: suspects.cloned().collect(), reach })
+        Ok(CheckPass { suspects: suspects.cloned().collect(), reach })
     }
 
     /// A finding rests on the segment of its file, and on the one where its offsets begin: for a gap that is the one before.
-    fn is_steady(finding: &Finding, before: &Moment, after: &Moment) -> bool {
+    fn is_steady(finding: &Finding, before: &Listing, after: &Listing) -> bool {
         let offsets = [base_offset_of(&finding.path), finding.offsets.map(|(from, _)| from.0)];
-        offsets.into_iter().flatten().all(|at| before.basis_at(at) == after.basis_at(at))
+        offsets
+            .into_iter()
+            .flatten()
+            .all(|at| before.segment_version_at(at) == after.segment_version_at(at))
     }
 }
 
 impl Check<'_, '_> {
     /// Checks all files that are no segment. Returns the leader epochs.
-    fn small_files(&mut self, moment: &Moment) -> Result<Vec<(LeaderEpoch, Offset)>> {
-        let Place { disk, dir, .. } = *self.place;
+    fn small_files(&mut self, listing: &Listing) -> Result<Vec<(LeaderEpoch, Offset)>> {
+        let PartitionLocation { disk, dir, .. } = *self.place;
         let epochs = self.parsed(RESTORE_TEXT, epochs_on(disk, dir))?.unwrap_or_default();
         self.parsed(RESTORE_ID, checkpoint::read_topic_id(disk, dir))?;
-        let last = moment.bases().next_back().unwrap_or(0);
+        let last = listing.bases().next_back().unwrap_or(0);
         let is_of_producers =
             |name: &&String| name.ends_with(names::SNAPSHOT) || name.ends_with(names::TXN_INDEX);
-        for name in moment.names.iter().filter(is_of_producers) {
+        for name in listing.names.iter().filter(is_of_producers) {
             let path = dir.join(name);
             let Some(bytes) = self.parsed(REMOVE, read_whole(disk, &path))? else { continue };
             let offset = base_offset_of(&path).unwrap_or(0);
@@ -145,7 +148,7 @@ impl Check<'_, '_> {
             };
             let Err(what) = decoded else { continue };
             // A writer creates these files under their names, and fills those of the active segment as it goes.
-            let may_lag = !moment.is_closed && (bytes.is_empty() || is_short && offset >= last);
+            let may_lag = !listing.is_closed && (bytes.is_empty() || is_short && offset >= last);
             let (severity, advice) =
                 if may_lag { (Severity::Note, NEXT_OPEN) } else { (Severity::Damage, REMOVE) };
             let (position, offsets) = (None, None);
@@ -181,33 +184,37 @@ impl Check<'_, '_> {
     /// Walks the segments that are not known to be whole.
     fn segments(
         &mut self,
-        moment: &Moment,
+        listing: &Listing,
         epochs: &[(LeaderEpoch, Offset)],
-    ) -> Result<(Shape, Reach)> {
-        let Place { disk, dir, .. } = *self.place;
-        let end = moment.bases().next().is_none().then_some((0, 0));
-        let mut shape = Shape { end, is_sparse: moment.has_swap, ..Shape::default() };
-        let mut reach = Reach::Everything;
+    ) -> Result<(Shape, Coverage)> {
+        let PartitionLocation { disk, dir, .. } = *self.place;
+        let end = listing.bases().next().is_none().then_some((0, 0));
+        let mut shape = Shape { end, is_sparse: listing.has_swap, ..Shape::default() };
+        let mut reach = Coverage::Everything;
         let newest = self.first.map_or(i64::MAX, |(_, newest)| newest);
-        for base in moment.bases().take_while(|base| *base <= newest) {
-            let Some(basis) = moment.basis_at(base) else {
-                reach = Reach::Partly;
+        for base in listing.bases().take_while(|base| *base <= newest) {
+            let Some(segment_version) = listing.segment_version_at(base) else {
+                reach = Coverage::Partly;
                 continue;
             };
-            let walked = match self.whole.remove(&base).filter(|(known, _)| *known == basis) {
-                Some((_, walked)) => walked,
-                None => match segment::walk(disk, Expected::of(dir, &basis, epochs), self.progress)
-                {
-                    Ok(Some(walked)) => walked,
-                    Ok(None) => return Ok((shape, Reach::Stopped)),
-                    Err(Error::NotFound { .. }) => {
-                        reach = Reach::Partly;
-                        continue;
-                    }
-                    Err(error) => return Err(error),
-                },
-            };
-            match basis.next_base() {
+            let walked =
+                match self.whole.remove(&base).filter(|(known, _)| *known == segment_version) {
+                    Some((_, walked)) => walked,
+                    None => match segment::walk(
+                        disk,
+                        Expected::of(dir, &segment_version, epochs),
+                        self.progress,
+                    ) {
+                        Ok(Some(walked)) => walked,
+                        Ok(None) => return Ok((shape, Coverage::Stopped)),
+                        Err(Error::NotFound { .. }) => {
+                            reach = Coverage::Partly;
+                            continue;
+                        }
+                        Err(error) => return Err(error),
+                    },
+                };
+            match segment_version.next_base() {
                 Some(next) => {
                     shape.gaps.extend((walked.end < next).then_some((base, walked.end, next)))
                 }
@@ -216,7 +223,7 @@ impl Check<'_, '_> {
             shape.is_sparse |= walked.is_sparse;
             self.take(&walked.found);
             if !walked.found.findings.iter().any(Finding::is_damage) {
-                self.whole.insert(base, (basis, walked));
+                self.whole.insert(base, (segment_version, walked));
             }
         }
         Ok((shape, reach))

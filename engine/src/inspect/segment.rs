@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::moment::Basis;
+use super::listing::SegmentVersion;
 use super::verify::{Finding, NEXT_OPEN, PartitionFindings, REBUILD, RESTORE, Severity};
 use super::{LogWalk, OffsetIndex, Step, TimeIndex, check_stored_records};
 use crate::error::{Error, Result};
@@ -38,24 +38,24 @@ pub(super) struct Expected<'a> {
 impl<'a> Expected<'a> {
     pub(super) fn of(
         dir: &'a Path,
-        basis: &Basis,
+        segment_version: &SegmentVersion,
         epochs: &'a [(LeaderEpoch, Offset)],
     ) -> Expected<'a> {
-        let (base, next_base) = (basis.base, basis.next_base());
-        let may_lag = !basis.is_closed && next_base.is_none();
+        let (base, next_base) = (segment_version.base, segment_version.next_base());
+        let may_lag = !segment_version.is_closed && next_base.is_none();
         Expected {
             dir,
             base,
             next_base,
             may_lag,
             epochs,
-            is_changing: basis.is_going || basis.is_being_cut,
+            is_changing: segment_version.is_being_removed || segment_version.is_being_cut,
         }
     }
 }
 
 /// What was found in one segment.
-pub(super) struct Walked {
+pub(super) struct SegmentFindings {
     pub(super) found: PartitionFindings,
     /// The offset after its last batch.
     pub(super) end: i64,
@@ -72,7 +72,7 @@ pub(super) fn walk(
     disk: &dyn Disk,
     expected: Expected<'_>,
     progress: &mut dyn FnMut(u64) -> bool,
-) -> Result<Option<Walked>> {
+) -> Result<Option<SegmentFindings>> {
     let Expected { dir, base, .. } = expected;
     let mut check = Check { expected, found: PartitionFindings::default(), epoch: -1 };
     // Indexes before the log: a live writer's entries are then for bytes that are there.
@@ -146,7 +146,7 @@ pub(super) fn walk(
     check.found.bytes = walk.bytes();
     check.found.index_entries = (offsets.entries().len() + times.entries().len()) as u64;
     check.index_faults(&offsets, &times, are_read);
-    Ok(Some(Walked { found: check.found, end: walk.next_offset().0, is_sparse }))
+    Ok(Some(SegmentFindings { found: check.found, end: walk.next_offset().0, is_sparse }))
 }
 
 struct Check<'a> {

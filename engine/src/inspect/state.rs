@@ -2,10 +2,10 @@
 
 #![forbid(unsafe_code)]
 
-use super::confirm::{Look, Reach, Subject, confirm};
+use super::confirm::{CheckPass, Coverage, Subject, confirm};
 use crate::error::{Error, Result};
 use crate::io::{self, BackendChoice, Disk};
-use crate::state::{self, StateDamage};
+use crate::kv::{self, StateDamage};
 use std::path::{Path, PathBuf};
 
 /// Bytes of a directory's state file that were synced and are not what was written. Another process may write meanwhile.
@@ -27,18 +27,18 @@ struct StateFile<'a> {
 
 /// A look reads one file through one descriptor, and a writer only appends to that file. So there is no moment to compare.
 impl Subject for StateFile<'_> {
-    type Moment = ();
+    type Listing = ();
     /// The file, a position and a length.
     type Suspect = (PathBuf, u64, u64);
 
-    fn moment(&mut self) -> Result<()> {
+    fn listing(&mut self) -> Result<()> {
         Ok(())
     }
 
-    fn look(&mut self, (): &()) -> Result<Look<Self::Suspect>> {
-        let (_, damage) = state::read(self.disk, self.dir, &[])?;
+    fn check(&mut self, (): &()) -> Result<CheckPass<Self::Suspect>> {
+        let (_, damage) = kv::read(self.disk, self.dir, &[])?;
         let suspects = damage.into_iter().map(|one| (one.path, one.position, one.length)).collect();
-        Ok(Look { suspects, reach: Reach::Everything })
+        Ok(CheckPass { suspects, reach: Coverage::Everything })
     }
 
     fn is_steady(_: &Self::Suspect, (): &(), (): &()) -> bool {

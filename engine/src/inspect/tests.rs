@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::partition::{Place, check};
+use super::partition::{PartitionLocation, check};
 use super::{Finding, PartitionFindings, State};
 use crate::engine::Threads;
 use crate::format::{BatchBuilder, Codec};
@@ -206,7 +206,7 @@ impl Machine {
     /// The caller believes that the directory is closed, which is the stricter state.
     fn verify(&self, next_open: &mut dyn FnMut() -> Option<NextOpen>) -> Result<PartitionFindings> {
         let disk = self.world.disk();
-        let place = Place {
+        let place = PartitionLocation {
             disk: disk.as_ref(),
             dir: Path::new(FOLDER),
             data_dir: Path::new(DIR),

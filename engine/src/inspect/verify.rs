@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::partition::{Place, check};
+use super::partition::{PartitionLocation, check};
 use super::{disk_of, leader_epochs, offset_checkpoint, topic_id};
 use crate::checkpoint;
 use crate::engine::LOCK_FILE;
@@ -107,7 +107,11 @@ impl Verifier {
         let data_dir = &named.map_or_else(|| dir.join(".."), Path::to_owned);
         let is_live = &|| DirLock::is_held(&data_dir.join(LOCK_FILE)).unwrap_or(false);
         let next_open = &mut || self.next_opens.of(dir).ok();
-        check(Place { disk: disk.as_ref(), dir, data_dir, is_live, next_open }, state, progress)
+        check(
+            PartitionLocation { disk: disk.as_ref(), dir, data_dir, is_live, next_open },
+            state,
+            progress,
+        )
     }
 }
 

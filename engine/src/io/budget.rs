@@ -6,7 +6,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::look::MappedFiles;
+use super::mmap_read::MappedFiles;
 use super::sigbus;
 use super::window::page_bytes;
 use rustix::process::{Resource, getrlimit};

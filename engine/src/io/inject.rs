@@ -7,8 +7,8 @@
 #![forbid(unsafe_code)]
 
 use super::{
-    Backend, Buffer, DirEntry, Disk, Done, File, FileId, FileRef, FileStat, Lane, Looks, MountId,
-    Op, OpenMode, Waker, Window,
+    Backend, Buffer, DirEntry, Disk, Done, File, FileId, FileRef, FileStat, Lane, MmapReads,
+    MountId, Op, OpenMode, Waker, Window,
 };
 use crate::sync::Mutex;
 use std::fmt;
@@ -251,7 +251,7 @@ impl File for FaultyFile {
     }
 
     #[allow(private_interfaces, reason = "as in the trait")]
-    fn look_by(&self, looks: &Arc<Looks>) {
+    fn look_by(&self, looks: &Arc<MmapReads>) {
         self.inner.look_by(looks);
     }
 

@@ -12,7 +12,7 @@
 //! Forked processes let go of such locks (`held.rs`).
 
 use crate::error::{Error, Result};
-use crate::held::{Held, dir_of, id_of, is_locked_by_others};
+use crate::file_locks::{LockedFile, dir_of, id_of, is_locked_by_others};
 use crate::sync::{Mutex, MutexGuard};
 use std::fs::File;
 use std::io;
@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// Longest pause between two looks at a lock that another process holds.
-const LOOK_PAUSE_MAX: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(50);
 
 /// What an open, a change of settings and a close write in a directory of few partitions, several times over.
 const SPACE_BYTES: u64 = 256 << 10;
@@ -35,13 +35,13 @@ const TRY_PAUSE: Duration = Duration::from_millis(5);
 pub struct DirLock {
     /// The full path of the lock file: the process may change its working directory.
     path: PathBuf,
-    file: Mutex<Held>,
-    dir: Held,
+    file: Mutex<LockedFile>,
+    dir: LockedFile,
 }
 
 /// What has become of a directory that is locked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Standing {
+pub(crate) enum LockStatus {
     /// It is where it was, and nobody else has had it.
     Kept,
     /// Its path leads to another directory, or to none.
@@ -61,7 +61,7 @@ impl DirLock {
         let file = lock_file(path)?.ok_or_else(locked)?;
         let dir = dir_of(path);
         let dir = File::open(dir).map_err(|e| Error::io("open", dir, e))?;
-        let dir = Held::new(dir);
+        let dir = LockedFile::new(dir);
         if let Err(error) = dir.lock(libc::F_RDLCK) {
             tracing::debug!(%error, "the directory itself cannot be locked, only its lock file");
         }
@@ -86,7 +86,7 @@ impl DirLock {
             match DirLock::acquire(path) {
                 Err(Error::Locked { .. }) if !left.is_zero() => {
                     std::thread::sleep(pause.min(left));
-                    pause = (2 * pause).min(LOOK_PAUSE_MAX);
+                    pause = (2 * pause).min(RETRY_BACKOFF_MAX);
                 }
                 other => return other,
             }
@@ -95,34 +95,34 @@ impl DirLock {
 
     /// Compares the locked file with the one that has its name now. A lock file that was deleted is made again, unless
     /// `was_opened` says that another program has had the directory meanwhile.
-    pub(crate) fn standing(&self, was_opened: impl Fn() -> bool) -> Standing {
+    pub(crate) fn standing(&self, was_opened: impl Fn() -> bool) -> LockStatus {
         let mut held = self.held();
         match is_at(&self.path, &held.file) {
             // What cannot be told is no reason to stop.
-            None | Some(true) => return Standing::Kept,
+            None | Some(true) => return LockStatus::Kept,
             Some(false) => {}
         }
         match is_at(dir_of(&self.path), &self.dir.file) {
-            None => return Standing::Kept,
+            None => return LockStatus::Kept,
             Some(true) => {}
-            Some(false) => return Standing::Moved,
+            Some(false) => return LockStatus::Moved,
         }
         for _ in 0..TRIES {
             match lock_file(&self.path) {
                 // There may be no room for it now: the next look tries again.
-                Err(_) if !was_opened() => return Standing::Kept,
+                Err(_) if !was_opened() => return LockStatus::Kept,
                 Ok(Some(file)) if !was_opened() => {
                     let path = self.path.display();
                     tracing::warn!(%path, "the lock file of an open directory was deleted, and is made again");
                     file.tell();
                     *held = file;
-                    return Standing::Kept;
+                    return LockStatus::Kept;
                 }
                 Ok(None) => std::thread::sleep(TRY_PAUSE),
                 Ok(Some(_)) | Err(_) => break,
             }
         }
-        Standing::Taken
+        LockStatus::Taken
     }
 
     /// Has the lock file hold some space, and `more` bytes besides: if others fill the disk, a
@@ -161,7 +161,7 @@ impl DirLock {
         Ok(is_locked(path)? || is_locked(dir_of(path)).unwrap_or(false))
     }
 
-    fn held(&self) -> MutexGuard<'_, Held> {
+    fn held(&self) -> MutexGuard<'_, LockedFile> {
         self.file.lock()
     }
 }
@@ -178,9 +178,9 @@ fn is_at(path: &Path, file: &File) -> Option<bool> {
 }
 
 /// Opens the lock file, or makes it, and locks it. `None` if somebody else has it locked.
-fn lock_file(path: &Path) -> Result<Option<Held>> {
+fn lock_file(path: &Path) -> Result<Option<LockedFile>> {
     let file = super::open_or_create(path);
-    let held = Held::new(file.map_err(|e| Error::io("open lock file", path, e))?);
+    let held = LockedFile::new(file.map_err(|e| Error::io("open lock file", path, e))?);
     let is_locked = held.lock(libc::F_WRLCK).map_err(|e| Error::io("lock", path, e))?;
     Ok(is_locked.then_some(held))
 }
@@ -188,7 +188,7 @@ fn lock_file(path: &Path) -> Result<Option<Held>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::held::is_held_here;
+    use crate::file_locks::is_held_here;
     use std::io::{BufRead, BufReader, Write};
     use std::os::fd::AsRawFd;
     use std::process::{Command, Stdio};
@@ -269,7 +269,7 @@ mod tests {
     fn who_deletes_the_lock_file_gets_no_second_lock_and_the_first_makes_the_file_again() {
         let (_parent, path) = rig();
         let first = DirLock::acquire(&path).unwrap();
-        assert_eq!(first.standing(|| false), Standing::Kept);
+        assert_eq!(first.standing(|| false), LockStatus::Kept);
         for is_made_again in [false, true] {
             std::fs::remove_file(&path).unwrap();
             assert!(DirLock::is_held(&path).unwrap());
@@ -277,7 +277,7 @@ mod tests {
                 assert!(matches!(DirLock::acquire(&path), Err(Error::Locked { .. })));
                 assert!(path.exists(), "it is there, and nobody has it locked");
             }
-            assert_eq!(first.standing(|| false), Standing::Kept);
+            assert_eq!(first.standing(|| false), LockStatus::Kept);
             let again = File::open(&path).unwrap();
             assert!(is_locked_by_others(&again).unwrap());
         }
@@ -292,10 +292,10 @@ mod tests {
         std::fs::remove_file(&path).unwrap();
         // As Kafka does, which does not know of the lock on the directory.
         let theirs = lock_file(&path).unwrap().unwrap();
-        assert_eq!(first.standing(|| false), Standing::Taken);
+        assert_eq!(first.standing(|| false), LockStatus::Taken);
         drop(theirs);
-        assert_eq!(first.standing(|| true), Standing::Taken, "it has come and gone");
-        assert_eq!(first.standing(|| false), Standing::Kept);
+        assert_eq!(first.standing(|| true), LockStatus::Taken, "it has come and gone");
+        assert_eq!(first.standing(|| false), LockStatus::Kept);
     }
 
     #[test]
@@ -304,13 +304,13 @@ mod tests {
         let (dir, moved) = (parent.path().join("data"), parent.path().join("moved"));
         let first = DirLock::acquire(&path).unwrap();
         std::fs::rename(&dir, &moved).unwrap();
-        assert_eq!(first.standing(|| false), Standing::Moved);
+        assert_eq!(first.standing(|| false), LockStatus::Moved);
         assert!(!path.exists(), "nothing is made where it was");
         std::fs::create_dir(&dir).unwrap();
-        assert_eq!(first.standing(|| false), Standing::Moved);
+        assert_eq!(first.standing(|| false), LockStatus::Moved);
         let second = DirLock::acquire(&path).unwrap();
         assert!(matches!(DirLock::acquire(&moved.join(".lock")), Err(Error::Locked { .. })));
-        assert_eq!(second.standing(|| false), Standing::Kept);
+        assert_eq!(second.standing(|| false), LockStatus::Kept);
     }
 
     #[test]

@@ -11,20 +11,20 @@
 //!
 //! Time is read from a [`Clock`], so that a simulated run can be replayed.
 
-mod alive;
 mod background;
 mod budget;
 mod buffer;
 mod clock;
 mod fork;
+mod fs_health;
 #[cfg(feature = "fault-injection")]
 mod inject;
 mod limit;
 mod lock;
-mod look;
 mod memory;
+mod mmap_policy;
+mod mmap_read;
 mod names;
-mod offer;
 mod ownership;
 mod plain;
 mod pool;
@@ -38,13 +38,12 @@ mod sigbus;
 pub(crate) mod sim;
 #[cfg(test)]
 mod suite;
+mod syncfs;
 mod transfer;
 mod wake;
-mod whole;
 mod window;
 mod writeback;
 
-pub(crate) use alive::{ALIVE_PREFIX, Alive, check_alive, remove_alive};
 pub(crate) use background::{BlockedSignals, NICE, give_way, start_thread};
 pub use budget::{MappingStat, mapping_stat};
 pub use buffer::Buffer;
@@ -52,16 +51,19 @@ pub use clock::{Clock, DateWatch, SystemClock};
 #[doc(hidden)]
 pub use fork::is_forked;
 pub(crate) use fork::{OpenHere, is_this_process, this_process};
+pub(crate) use fs_health::{
+    HEALTH_PROBE_PREFIX, HealthProbe, check_fs_health, remove_health_probes,
+};
 #[cfg(feature = "fault-injection")]
 pub use inject::InjectedCall;
 #[cfg(feature = "fault-injection")]
 pub(crate) use inject::{Faults, FaultyDisk};
 pub(crate) use limit::file_bytes_max;
 pub use lock::DirLock;
-pub(crate) use lock::Standing;
-pub(crate) use look::Looks;
+pub(crate) use lock::LockStatus;
 pub(crate) use memory::free_memory_bytes;
-pub(crate) use offer::{MappedChoice, MappingOptions};
+pub(crate) use mmap_policy::{MappedChoice, MappingOptions};
+pub(crate) use mmap_read::MmapReads;
 #[doc(hidden)]
 pub use ownership::{create_new, open_or_create};
 pub(crate) use prefetch::prefetch;
@@ -277,7 +279,7 @@ pub trait File: Send + Sync + Debug {
     /// Has small reads look into memory where they can. Whoever cuts bytes off the file stops them first.
     #[doc(hidden)]
     #[allow(private_interfaces, reason = "for the segments of an engine")]
-    fn look_by(&self, looks: &Arc<Looks>) {
+    fn look_by(&self, looks: &Arc<MmapReads>) {
         let _ = looks;
     }
     /// Shows a stretch where it is, if it is in memory. False if it is not, or if the disk lost it meanwhile: then `see` may have been shown

@@ -28,7 +28,7 @@ pub(super) struct Names {
 }
 
 /// What the system says of a name.
-pub(super) struct Found {
+pub(super) struct NameStat {
     pub(super) stat: FileStat,
     pub(super) id: FileId,
     pub(super) kind: EntryKind,
@@ -188,7 +188,7 @@ impl Names {
     }
 
     /// Looks at a file or directory; a link is followed.
-    pub(super) fn find(&self, path: &Path) -> io::Result<Found> {
+    pub(super) fn find(&self, path: &Path) -> io::Result<NameStat> {
         let (dir, name) = self.at(path);
         let wanted = StatxFlags::BASIC_STATS | StatxFlags::BTIME;
         let found = match fs::statx(dir, name, AtFlags::empty(), wanted) {
@@ -196,7 +196,7 @@ impl Names {
             Err(Errno::NOSYS | Errno::PERM) => return self.find_plain(path),
             found => found?,
         };
-        Ok(Found {
+        Ok(NameStat {
             stat: FileStat {
                 len: found.stx_size,
                 modified: time(found.stx_mtime)?,
@@ -208,13 +208,13 @@ impl Names {
         })
     }
 
-    fn find_plain(&self, path: &Path) -> io::Result<Found> {
+    fn find_plain(&self, path: &Path) -> io::Result<NameStat> {
         let (dir, name) = self.at(path);
         let found =
             File::from(fs::openat(dir, name, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?);
         let metadata = found.metadata()?;
         let stat = fs::fstat(&found)?;
-        Ok(Found {
+        Ok(NameStat {
             stat: FileStat {
                 len: metadata.len(),
                 modified: metadata.modified()?,

@@ -73,7 +73,7 @@ fn folder_of_another_user<'a>(dir: BorrowedFd<'_>, path: &'a Path) -> Option<(Ow
     let name = path.file_name().filter(|_| rustix::process::geteuid().is_root())?;
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
     // If this fails, the call that makes the file says why.
-    let folder = fs::openat(dir, crate::held::dir_of(path), flags, Mode::empty()).ok()?;
+    let folder = fs::openat(dir, crate::file_locks::dir_of(path), flags, Mode::empty()).ok()?;
     is_of_another_user(folder.as_fd()).then_some((folder, Path::new(name)))
 }
 

@@ -14,13 +14,13 @@
 #![forbid(unsafe_code)]
 
 use super::limit;
-use super::look::Looks;
+use super::mmap_policy::{MappingOptions, MmapConstraints, MmapPolicy};
+use super::mmap_read::MmapReads;
 use super::names::Names;
-use super::offer::{MappingOptions, Offer, Terms};
 use super::pool::{Pool, PoolLane};
 use super::ring::{self, RingLane};
+use super::syncfs::FileSystem;
 use super::transfer;
-use super::whole::FileSystem;
 use super::window::{Mapping, Window};
 use super::{
     Backend, BackendChoice, BackendKind, DirEntry, Disk, File, FileId, FileRef, FileStat, Lane,
@@ -49,7 +49,7 @@ pub(super) struct StdDisk {
     /// What one call can sync.
     all: Option<FileSystem>,
     /// What is mapped.
-    offer: Offer,
+    offer: MmapPolicy,
 }
 
 /// Picks a backend; see [`super::open`].
@@ -63,7 +63,8 @@ pub(super) fn open(
     let variable = variable.as_ref().map(|value| value.to_string_lossy());
     let (backend, required) = choose(choice, variable.as_deref(), || ring::probe(dir))?;
     tracing::debug!(backend = backend.kind.name(), reason = backend.reason, "picked a backend");
-    let (pool, all, offer) = (Arc::new(Pool::new()), FileSystem::of(dir), Offer::new(dir, mapping));
+    let (pool, all, offer) =
+        (Arc::new(Pool::new()), FileSystem::of(dir), MmapPolicy::new(dir, mapping));
     Ok(Arc::new(StdDisk { names, backend, required, pool, all, offer }))
 }
 
@@ -239,13 +240,13 @@ impl Disk for StdDisk {
 #[derive(Debug)]
 struct StdFile {
     file: fs::File,
-    looks: OnceLock<Arc<Looks>>,
+    looks: OnceLock<Arc<MmapReads>>,
     /// `None` for a file that is never mapped.
-    terms: Option<Terms>,
+    terms: Option<MmapConstraints>,
 }
 
 impl StdFile {
-    fn new(file: fs::File, terms: Option<Terms>) -> StdFile {
+    fn new(file: fs::File, terms: Option<MmapConstraints>) -> StdFile {
         StdFile { file, looks: OnceLock::new(), terms }
     }
 
@@ -339,13 +340,15 @@ impl File for StdFile {
     }
 
     #[allow(private_interfaces, reason = "as in the trait")]
-    fn look_by(&self, looks: &Arc<Looks>) {
+    fn look_by(&self, looks: &Arc<MmapReads>) {
         let _ = self.looks.set(Arc::clone(looks));
     }
 
     fn look(&self, position: u64, length: usize, see: &mut dyn FnMut(&[u8])) -> bool {
         let mapped = self.looks.get().zip(self.terms.as_ref());
-        mapped.is_some_and(|(looks, terms)| looks.look((&self.file, terms), position, length, see))
+        mapped.is_some_and(|(looks, terms)| {
+            looks.read_mapped((&self.file, terms), position, length, see)
+        })
     }
 
     fn has_cheap_reads(&self) -> bool {

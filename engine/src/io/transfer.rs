@@ -152,14 +152,14 @@ impl File for BorrowedFile<'_> {
 
 /// The same file, read by [`File::read_passing_at`].
 pub(crate) fn passing(file: &FileRef) -> FileRef {
-    Arc::new(Passing(Arc::clone(file)))
+    Arc::new(UncachedFile(Arc::clone(file)))
 }
 
 /// A file of which no page stays in memory for us.
 #[derive(Debug)]
-struct Passing(FileRef);
+struct UncachedFile(FileRef);
 
-impl File for Passing {
+impl File for UncachedFile {
     fn read_at(&self, buf: &mut [u8], position: u64) -> io::Result<usize> {
         self.0.read_passing_at(buf, position)
     }

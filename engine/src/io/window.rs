@@ -9,7 +9,7 @@
 //! them along, and syncs of the file write them.
 
 use super::budget::Access;
-use super::offer::Terms;
+use super::mmap_policy::MmapConstraints;
 use super::region::Region;
 use super::{limit, prefetch, sigbus};
 use rustix::fs::{FallocateFlags, fallocate};
@@ -56,7 +56,12 @@ pub(super) struct Mapping {
 
 impl Mapping {
     /// Reserves the stretch, which grows the file, and maps it.
-    pub(super) fn new(file: &File, start: u64, length: u64, terms: &Terms) -> io::Result<Mapping> {
+    pub(super) fn new(
+        file: &File,
+        start: u64,
+        length: u64,
+        terms: &MmapConstraints,
+    ) -> io::Result<Mapping> {
         if !start.is_multiple_of(PAGE_BYTES) || !length.is_multiple_of(PAGE_BYTES) || length == 0 {
             return Err(io::ErrorKind::InvalidInput.into());
         }
@@ -141,8 +146,8 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     /// An empty file, and terms that allow one window.
-    fn file_and_terms() -> Option<(File, Terms)> {
-        let terms = Terms::apart(&std::env::temp_dir(), 2, u64::MAX)?;
+    fn file_and_terms() -> Option<(File, MmapConstraints)> {
+        let terms = MmapConstraints::apart(&std::env::temp_dir(), 2, u64::MAX)?;
         Some((tempfile::tempfile().unwrap(), terms))
     }
 

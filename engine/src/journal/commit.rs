@@ -11,9 +11,9 @@
 #![forbid(unsafe_code)]
 
 use super::growth::{FileMaker, Growth};
-use super::{Journal, JournalFiles, Mark, Stretch};
+use super::{EntryRef, Journal, JournalFiles, Mark};
 use crate::error::Result;
-use crate::io::{Alive, Done, FileRef, Lane, Op};
+use crate::io::{Done, FileRef, HealthProbe, Lane, Op};
 use crate::planted::{Bug, planted};
 use std::collections::BTreeSet;
 use std::io;
@@ -22,7 +22,7 @@ use std::io;
 const FRAME_TOKEN: u64 = 1 << 63;
 /// The token of writebacks, whose results say nothing: a sync comes after them.
 const WRITEBACK_TOKEN: u64 = 1 << 62;
-/// A sync's own token is below; above it is when the sync began, by [`Alive::resumed`].
+/// A sync's own token is below; above it is when the sync began, by [`HealthProbe::resumed`].
 const SYNC_BITS: u32 = 48;
 /// Logs that are synced at once so that a journal file can be used again. More would keep frames from the disk.
 const SYNCS_MAX: usize = 8;
@@ -32,7 +32,7 @@ pub(crate) struct Committer {
     pub(crate) journal: Journal,
     pub(crate) lane: Box<dyn Lane>,
     growth: Growth,
-    alive: Alive,
+    alive: HealthProbe,
     /// The next frame gathers so many bytes for each one that is under way.
     frame_bytes_worth: u64,
     /// Logs to be synced, so that a journal file can be used again.
@@ -62,7 +62,7 @@ impl Committer {
         lane_number: u32,
         lane: Box<dyn Lane>,
         maker: FileMaker,
-        alive: Alive,
+        alive: HealthProbe,
         frame_bytes_worth: u64,
     ) -> Committer {
         Committer {
@@ -80,7 +80,7 @@ impl Committer {
     }
 
     /// Puts a stretch of a log into the open frame, or into the next one if that is full. False if neither takes it.
-    pub(crate) fn add(&mut self, owner: usize, stretch: &Stretch<'_>, bytes: &[u8]) -> bool {
+    pub(crate) fn add(&mut self, owner: usize, stretch: &EntryRef<'_>, bytes: &[u8]) -> bool {
         if self.journal.add(owner, stretch, bytes) {
             return true;
         }
@@ -109,7 +109,7 @@ impl Committer {
 
     /// True if so many bytes should wait for more before they are written beside the frames under way. Small appends share a
     /// device write then.
-    pub(crate) fn should_gather(&self, bytes: u64) -> bool {
+    pub(crate) fn should_accumulate(&self, bytes: u64) -> bool {
         bytes < self.frame_worth()
     }
 
@@ -171,8 +171,8 @@ impl Committer {
         self.lane.submit(Op::SyncData(file), token | sync_round(&self.alive));
     }
 
-    /// Fails if syncs may have succeeded and done nothing; see `io/alive.rs`.
-    pub(crate) fn check_alive(&mut self) -> io::Result<()> {
+    /// Fails if syncs may have succeeded and done nothing; see `io/fs_health.rs`.
+    pub(crate) fn check_fs_health(&mut self) -> io::Result<()> {
         self.alive.check()
     }
 
@@ -213,7 +213,7 @@ impl Committer {
     }
 
     /// Something is synced now that the journal has entries of, or gone.
-    pub(crate) fn look_again(&mut self) {
+    pub(crate) fn note_progress(&mut self) {
         self.ended = true;
     }
 
@@ -223,7 +223,7 @@ impl Committer {
     }
 
     /// True if [`Committer::free_files`] has something to do.
-    pub(crate) fn wants_look(&self) -> bool {
+    pub(crate) fn has_files_to_free(&self) -> bool {
         self.ended || !self.due.is_empty() || self.journal.has_filled()
     }
 
@@ -262,11 +262,11 @@ impl Committer {
 }
 
 /// The same for all syncs between two times at which the file system went on.
-fn sync_round(alive: &Alive) -> u64 {
+fn sync_round(alive: &HealthProbe) -> u64 {
     (alive.resumed() % (WRITEBACK_TOKEN >> SYNC_BITS)) << SYNC_BITS
 }
 
-fn is_alive(alive: &mut Alive) -> bool {
+fn is_alive(alive: &mut HealthProbe) -> bool {
     if planted(Bug::SyncBelieved) {
         return true;
     }
@@ -280,7 +280,7 @@ fn is_alive(alive: &mut Alive) -> bool {
 /// Takes what is on its way to a segment, to make it durable sooner than the segment is.
 pub(crate) trait Ahead {
     /// Takes a stretch of the log. False if it cannot: then only a sync makes it durable.
-    fn take(&mut self, stretch: &Stretch<'_>, bytes: &[u8]) -> bool;
+    fn take(&mut self, stretch: &EntryRef<'_>, bytes: &[u8]) -> bool;
 }
 
 /// A committer, for the stretches of one log.
@@ -290,7 +290,7 @@ pub(crate) struct Sink<'a> {
 }
 
 impl Ahead for Sink<'_> {
-    fn take(&mut self, stretch: &Stretch<'_>, bytes: &[u8]) -> bool {
+    fn take(&mut self, stretch: &EntryRef<'_>, bytes: &[u8]) -> bool {
         self.commit.add(self.owner, stretch, bytes)
     }
 }

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use crate::error::{Error, Result};
-use crate::io::{BLOCK_BYTES, Buffer, Disk, FileRef, OpenMode, check_alive};
+use crate::io::{BLOCK_BYTES, Buffer, Disk, FileRef, OpenMode, check_fs_health};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -87,7 +87,7 @@ pub(crate) fn create_files(
         .map(|number| create_file(disk, &path(dir, session, lane, number), file_bytes, goes_on))
         .collect();
     let synced = made.and_then(|files| {
-        let synced = disk.sync_dir(dir).and_then(|()| check_alive(disk, dir));
+        let synced = disk.sync_dir(dir).and_then(|()| check_fs_health(disk, dir));
         synced.map_err(|e| Error::io("sync", dir, e))?;
         Ok(files)
     });
@@ -127,7 +127,7 @@ pub(crate) fn take_files(
         let file = disk.open(&path, OpenMode::Direct);
         files.push(file.map_err(|e| Error::io("open", &path, e))?);
     }
-    let synced = disk.sync_dir(dir).and_then(|()| check_alive(disk, dir));
+    let synced = disk.sync_dir(dir).and_then(|()| check_fs_health(disk, dir));
     synced.map_err(|e| Error::io("sync", dir, e))?;
     Ok(Some(JournalFiles { files, file_bytes, buffer_bytes: buffer_bytes(file_bytes) }))
 }

@@ -215,7 +215,7 @@ impl Entry {
 
 /// What an entry says of a stretch of a log; the writer's form of [`Entry`], without a copy.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Stretch<'a> {
+pub(crate) struct EntryRef<'a> {
     pub(crate) kind: EntryKind,
     pub(crate) partition: &'a TopicPartition,
     pub(crate) topic_id: Option<Uuid>,
@@ -226,7 +226,7 @@ pub(crate) struct Stretch<'a> {
     pub(crate) next_offset: i64,
 }
 
-impl Stretch<'_> {
+impl EntryRef<'_> {
     /// Adds its entry to a table; `prefixes` is scratch space.
     pub(super) fn encode(&self, payload: &[u8], table: &mut Vec<u8>, prefixes: &mut Prefixes) {
         let topic = self.partition.topic().as_bytes();
@@ -351,7 +351,7 @@ mod tests {
     /// A table with one entry for `payload`.
     fn table(payload: &[u8]) -> Vec<u8> {
         let partition = TopicPartition::new("a-topic", 7).unwrap();
-        let stretch = Stretch {
+        let stretch = EntryRef {
             kind: EntryKind::Append,
             partition: &partition,
             topic_id: Some(Uuid::from_u128(9)),

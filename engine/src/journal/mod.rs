@@ -35,7 +35,7 @@ pub(crate) use commit::{Ahead, Committer, Reaped, Sink};
 pub(crate) use files::{
     FILES, JournalFiles, JournalOrder, create_files, is_journal_name, session_of, take_files,
 };
-pub(crate) use format::{EntryKind, Stretch};
+pub(crate) use format::{EntryKind, EntryRef};
 pub(crate) use growth::FileMaker;
 pub(crate) use replay::{Extent, Replay, ReplayedLog, blank, remove, scan};
 pub(crate) use void::void;
@@ -237,7 +237,7 @@ impl Journal {
 
     /// Adds a stretch to the open frame, for the partition `owner`. False if it does not fit: then
     /// it is not journalled at all.
-    pub(crate) fn add(&mut self, owner: usize, stretch: &Stretch<'_>, payload: &[u8]) -> bool {
+    pub(crate) fn add(&mut self, owner: usize, stretch: &EntryRef<'_>, payload: &[u8]) -> bool {
         let table_bytes = Entry::table_bytes(stretch.partition);
         if self.open.as_ref().is_some_and(|open| !self.fits(open, payload.len() + table_bytes)) {
             return false;
@@ -263,7 +263,7 @@ impl Journal {
     }
 
     /// True if an entry of so many bytes fits in a frame that has no other.
-    pub(crate) fn can_take(&self, stretch: &Stretch<'_>, payload_bytes: usize) -> bool {
+    pub(crate) fn can_take(&self, stretch: &EntryRef<'_>, payload_bytes: usize) -> bool {
         let entry = FRAME_HEADER_BYTES + Entry::table_bytes(stretch.partition) + payload_bytes;
         // A file's header block may stand before it.
         BLOCK_BYTES + entry <= self.buffer_bytes

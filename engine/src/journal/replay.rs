@@ -148,7 +148,7 @@ fn oldest_first<'a>(disk: &dyn Disk, paths: &'a [PathBuf]) -> Result<Vec<(bool, 
 }
 
 /// One journal file that was begun.
-struct Begun {
+struct StartedFile {
     header: FileHeader,
     path: PathBuf,
     file: FileRef,
@@ -185,7 +185,7 @@ pub(crate) fn scan(
             // here on must survive the next power cut too.
             file.sync_data().map_err(|e| Error::io("sync", &path, e))?;
             replay.next_session = replay.next_session.max(header.session + 1);
-            begun.push(Begun { header, path, file });
+            begun.push(StartedFile { header, path, file });
         }
     }
     begun.sort_by_key(|file| (file.header.session, file.header.lane, file.header.generation));
@@ -200,7 +200,7 @@ pub(crate) fn scan(
 }
 
 /// One whole frame, and where it is.
-struct Found {
+struct LocatedFrame {
     sequence: u64,
     durable_below: u64,
     file: usize,
@@ -209,7 +209,7 @@ struct Found {
 }
 
 /// Takes the frames of one lane in the order of their sequence.
-fn read_lane(files: &[Begun], whole: bool, replay: &mut Replay) -> Result<()> {
+fn read_lane(files: &[StartedFile], whole: bool, replay: &mut Replay) -> Result<()> {
     let mut frames = Vec::new();
     for (number, begun) in files.iter().enumerate().rev() {
         if !whole && frames.len() >= TAIL_FRAMES {
@@ -270,7 +270,7 @@ fn read_lane(files: &[Begun], whole: bool, replay: &mut Replay) -> Result<()> {
 }
 
 /// Finds the whole frames of a file; gives how many bytes were read.
-fn read_frames(begun: &Begun, number: usize, frames: &mut Vec<Found>) -> Result<u64> {
+fn read_frames(begun: &StartedFile, number: usize, frames: &mut Vec<LocatedFrame>) -> Result<u64> {
     let failed = |e| Error::io("read", &begun.path, e);
     let length = begun.file.len().map_err(failed)?;
     let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
@@ -282,7 +282,7 @@ fn read_frames(begun: &Begun, number: usize, frames: &mut Vec<Found>) -> Result<
             Some((header, entries)) => {
                 let payload_at = (at + FRAME_HEADER_BYTES) as u64;
                 let entries = entries.into_iter().map(|(e, from)| (e, payload_at + from)).collect();
-                frames.push(Found {
+                frames.push(LocatedFrame {
                     sequence: header.sequence,
                     durable_below: header.durable_below,
                     file: number,

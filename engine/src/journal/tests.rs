@@ -39,7 +39,7 @@ impl Driven {
 
     /// One frame with one entry of a partition, on disk.
     fn frame(&mut self, owner: usize, kind: EntryKind, next_offset: i64) {
-        let stretch = Stretch {
+        let stretch = EntryRef {
             kind,
             partition: &self.topic,
             topic_id: None,
@@ -125,7 +125,7 @@ fn a_cut_for_earlier_journals_never_takes_the_file_of_another() {
     let world = SimWorld::new(1);
     world.make_dir_all(DIR);
     let (disk, topic) = (world.disk(), TopicPartition::new("t", 0).unwrap());
-    let cut = Stretch {
+    let cut = EntryRef {
         kind: EntryKind::Cut,
         partition: &topic,
         topic_id: None,

@@ -8,7 +8,7 @@
 
 use super::Journal;
 use super::files::PREFIX;
-use super::format::{FRAME_HEADER_BYTES, FileHeader, FrameHeader, Prefixes, Stretch};
+use super::format::{EntryRef, FRAME_HEADER_BYTES, FileHeader, FrameHeader, Prefixes};
 use crate::error::{Error, Result};
 use crate::io::{BLOCK_BYTES, Disk, OpenMode};
 use crate::planted::{Bug, planted};
@@ -28,7 +28,7 @@ impl Journal {
 }
 
 /// Writes a journal file that has nothing but a cut.
-pub(crate) fn void(disk: &dyn Disk, dir: &Path, session: u64, cut: &Stretch<'_>) -> Result<()> {
+pub(crate) fn void(disk: &dyn Disk, dir: &Path, session: u64, cut: &EntryRef<'_>) -> Result<()> {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     if planted(Bug::OldJournalsNotVoided) {
         return Ok(());

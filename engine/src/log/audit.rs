@@ -17,13 +17,13 @@ use std::sync::Arc;
 pub(super) struct Audit<'a> {
     segment: &'a Arc<Segment>,
     epochs: Arc<Epochs>,
-    last: Option<Seen>,
+    last: Option<AuditedBatch>,
     /// No offset is missing before the last batch.
     is_dense: bool,
     found: Option<DamagedRange>,
 }
 
-struct Seen {
+struct AuditedBatch {
     position: u64,
     header: BatchHeader,
     /// The offset behind the batch before it.
@@ -54,7 +54,8 @@ impl<'a> Audit<'a> {
                 self.check_epoch(&last, other_epoch.is_none());
             }
         }
-        self.last = Some(Seen { position, header: *header, follows, other_epoch, follows_listed });
+        self.last =
+            Some(AuditedBatch { position, header: *header, follows, other_epoch, follows_listed });
     }
 
     /// The walk has reached the end of the segment without meeting damage. Gives the first batch that does not fit.
@@ -77,7 +78,7 @@ impl<'a> Audit<'a> {
     }
 
     /// A list that Kafka has rebuilt may lack epochs, so a lower one in it says nothing unless the batches around agree with it.
-    fn check_epoch(&mut self, batch: &Seen, next_is_listed: bool) {
+    fn check_epoch(&mut self, batch: &AuditedBatch, next_is_listed: bool) {
         // Batches that were converted from an old format have no epoch.
         if let Some(listed) = batch.other_epoch.filter(|_| batch.header.leader_epoch != -1)
             && (batch.follows_listed && next_is_listed || listed > batch.header.leader_epoch)
@@ -86,11 +87,11 @@ impl<'a> Audit<'a> {
         }
     }
 
-    fn wrong_epoch(&mut self, batch: &Seen, expected: i32) {
+    fn wrong_epoch(&mut self, batch: &AuditedBatch, expected: i32) {
         self.note(batch, BatchFault::MisplacedEpoch { expected, found: batch.header.leader_epoch });
     }
 
-    fn note(&mut self, batch: &Seen, fault: BatchFault) {
+    fn note(&mut self, batch: &AuditedBatch, fault: BatchFault) {
         let offset = match fault {
             BatchFault::BaseOffset { expected, .. } => expected,
             _ => batch.header.base_offset,

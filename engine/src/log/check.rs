@@ -5,7 +5,7 @@
 
 use super::audit::Audit;
 use super::fetch::too_slow;
-use super::{LogShared, Patience};
+use super::{Blocking, LogShared};
 use crate::error::{Error, Result};
 use crate::events::EventKind;
 use crate::io::{FileRef, OpenMode, passing};
@@ -17,7 +17,7 @@ use std::sync::atomic::Ordering;
 
 /// What a second look at a whole segment found.
 #[derive(Debug, Default)]
-pub(crate) struct CheckedAgain {
+pub(crate) struct Recheck {
     pub(crate) batches: u64,
     /// Every damaged range, in file order.
     pub(crate) damaged: Vec<DamagedRange>,
@@ -33,7 +33,7 @@ const TOLD_BYTES: u64 = 64 << 10;
 
 /// A stretch of whole batches that a fetch found in a segment.
 #[derive(Clone, Copy)]
-pub(super) struct Found {
+pub(super) struct BatchRange {
     pub(super) start: u64,
     /// Base offset of its first batch.
     pub(super) base_offset: i64,
@@ -51,14 +51,14 @@ impl LogShared {
         &self,
         segment: &Arc<Segment>,
         file: &FileRef,
-        found: Found,
-        patience: Patience,
-    ) -> Result<Found> {
+        found: BatchRange,
+        blocking: Blocking,
+    ) -> Result<BatchRange> {
         let bound = |position: u64| u32::try_from(position).unwrap_or(u32::MAX);
         let Some((from, to)) = segment.unchecked(bound(found.start), bound(found.end)) else {
             return Ok(found);
         };
-        if patience == Patience::Short && to - from > QUICK_BYTES {
+        if blocking == Blocking::Short && to - from > QUICK_BYTES {
             return Err(too_slow());
         }
         let base = segment.base_offset();
@@ -93,12 +93,12 @@ impl LogShared {
         let damage = segment.find_damage(file, position, offset, fault)?;
         // A segment that a truncation has cut or removed may have been read in the bytes of another.
         if !segment.is_cut() && segment.note_damage(damage.clone()) && !segment.is_retired() {
-            self.tell_damage(segment, &damage, "damaged bytes");
+            self.report_damage(segment, &damage, "damaged bytes");
         }
         if position == found.start {
             return Err(damage.error());
         }
-        Ok(Found { end: position, next_offset: offset, ..found })
+        Ok(BatchRange { end: position, next_offset: offset, ..found })
     }
 
     /// Reads a segment up to what is published, whether or not it was checked before, and checks every
@@ -111,7 +111,7 @@ impl LogShared {
         &self,
         segment: &Arc<Segment>,
         told: &mut dyn FnMut(u64) -> Result<()>,
-    ) -> Result<Option<CheckedAgain>> {
+    ) -> Result<Option<Recheck>> {
         // Its file is not shortened step by step while this lives.
         let _lease = segment.lease();
         let cuts = self.cuts.load(Ordering::Acquire);
@@ -132,7 +132,7 @@ impl LogShared {
         };
         let base = segment.base_offset();
         let mut scanner = Scanner::new(Arc::clone(&file), base, 0, base, tail.bytes.into());
-        let mut found = CheckedAgain::default();
+        let mut found = Recheck::default();
         let mut audit = self.is_replica.then(|| Audit::new(self, segment));
         let mut said = 0;
         loop {
@@ -221,12 +221,12 @@ impl LogShared {
         segment.distrust(damage);
         let is_new = segment.note_damage(damage.clone());
         if is_new {
-            self.tell_damage(segment, damage, "bytes have changed since they were written");
+            self.report_damage(segment, damage, "bytes have changed since they were written");
         }
         is_new
     }
 
-    pub(super) fn tell_damage(&self, segment: &Segment, damage: &DamagedRange, what: &str) {
+    pub(super) fn report_damage(&self, segment: &Segment, damage: &DamagedRange, what: &str) {
         tracing::error!(
             partition = %self.name, segment = %segment.path().display(),
             position = damage.position, offset = damage.offset.0,

@@ -37,25 +37,25 @@ pub(crate) struct Incoming {
 }
 
 /// Batches that are to be copied, in their order.
-pub(crate) struct CopyOrder {
+pub(crate) struct CopyRequest {
     pub(crate) batches: Vec<Incoming>,
     /// All together; at most a segment's.
     pub(crate) bytes: u32,
     pub(crate) origin: AppendOrigin,
 }
 
-impl CopyOrder {
+impl CopyRequest {
     /// The order, in as many parts as it takes segments: a follower's offsets may be too far apart for one.
-    pub(crate) fn in_segments(self) -> Vec<CopyOrder> {
-        let CopyOrder { batches, bytes, origin } = self;
+    pub(crate) fn in_segments(self) -> Vec<CopyRequest> {
+        let CopyRequest { batches, bytes, origin } = self;
         let is_far = |first: &BatchHeader, last: &BatchHeader| {
             origin == AppendOrigin::Follower && !Span::of(first, 0).fits(last)
         };
         let ends = batches.first().zip(batches.last());
         if !ends.is_some_and(|(first, last)| is_far(&first.header, &last.header)) {
-            return vec![CopyOrder { batches, bytes, origin }];
+            return vec![CopyRequest { batches, bytes, origin }];
         }
-        let mut parts: Vec<CopyOrder> = Vec::new();
+        let mut parts: Vec<CopyRequest> = Vec::new();
         for incoming in batches {
             let bytes = u32::try_from(incoming.header.total_bytes()).unwrap_or(u32::MAX);
             match parts.last_mut() {
@@ -68,7 +68,7 @@ impl CopyOrder {
                     part.bytes += bytes;
                     part.batches.push(incoming);
                 }
-                _ => parts.push(CopyOrder { batches: vec![incoming], bytes, origin }),
+                _ => parts.push(CopyRequest { batches: vec![incoming], bytes, origin }),
             }
         }
         parts
@@ -76,14 +76,14 @@ impl CopyOrder {
 }
 
 /// What the log says to an order.
-pub(crate) enum Begun {
+pub(crate) enum CopyAdmission {
     /// It has these batches already.
     Duplicate(Written),
-    Room(Room),
+    Room(Reservation),
 }
 
 /// Where the batches go.
-pub(crate) struct Room {
+pub(crate) struct Reservation {
     pub(crate) file: FileRef,
     pub(crate) path: PathBuf,
     /// Header, as it will be, and position of each.
@@ -132,7 +132,7 @@ impl Log {
     ///
     /// # Errors
     /// [`Error::Busy`] while another copy has the tail; those of an append.
-    pub(crate) fn begin_copy_in(&mut self, order: &CopyOrder) -> Result<Begun> {
+    pub(crate) fn begin_copy_in(&mut self, order: &CopyRequest) -> Result<CopyAdmission> {
         self.check_usable()?;
         self.check_cut()?;
         self.check_copy_in()?;
@@ -141,7 +141,7 @@ impl Log {
         }
         self.sweep_producers();
         if let Some(found) = self.duplicate_of_order(order)? {
-            return Ok(Begun::Duplicate(found));
+            return Ok(CopyAdmission::Duplicate(found));
         }
         let log_end = self.next_offset();
         let mut batches = self.placed(order, log_end)?;
@@ -192,11 +192,11 @@ impl Log {
             leader_epoch,
             duplicate: false,
         };
-        Ok(Begun::Room(Room { file, path, batches, position, written, gate }))
+        Ok(CopyAdmission::Room(Reservation { file, path, batches, position, written, gate }))
     }
 
     /// The batches' headers as they will be, each with its place in the order.
-    fn placed(&self, order: &CopyOrder, log_end: i64) -> Result<Vec<(BatchHeader, u32)>> {
+    fn placed(&self, order: &CopyRequest, log_end: i64) -> Result<Vec<(BatchHeader, u32)>> {
         let leader_epoch = match order.origin {
             AppendOrigin::Leader(epoch)
             | AppendOrigin::Transaction(epoch)
@@ -230,7 +230,7 @@ impl Log {
     }
 
     /// The receipt of a client's order whose batches are all remembered.
-    fn duplicate_of_order(&self, order: &CopyOrder) -> Result<Option<Written>> {
+    fn duplicate_of_order(&self, order: &CopyRequest) -> Result<Option<Written>> {
         let AppendOrigin::Leader(epoch) = order.origin else { return Ok(None) };
         let found = self.duplicates_of(order.batches.iter().map(|incoming| incoming.header));
         if found.is_some() {

@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::check::Found;
+use super::check::BatchRange;
 use super::lease::{Lease, LeaseRange};
 use super::offsets::OffsetSnapshot;
 use super::shared::LogShared;
@@ -66,7 +66,7 @@ impl Default for FetchOptions {
 
 /// Whether a fetch may wait for the disk for long.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Patience {
+pub(crate) enum Blocking {
     Long,
     /// It ends with [`too_slow`] where it would read or rebuild an index, check many bytes, or wait for the disk.
     Short,
@@ -78,7 +78,7 @@ pub(super) fn too_slow() -> Error {
 }
 
 /// What a read of bytes in memory alone says of others.
-fn impatient(error: Error) -> Error {
+fn as_would_block(error: Error) -> Error {
     match error {
         Error::Io { source, .. } if source.kind() == ErrorKind::WouldBlock => too_slow(),
         error => error,
@@ -89,7 +89,7 @@ fn impatient(error: Error) -> Error {
 #[derive(Clone, Copy)]
 struct Effort {
     verify: Verify,
-    patience: Patience,
+    blocking: Blocking,
 }
 
 /// Entries of an offset index that lie further apart have one or two batches between them: with the usual interval of
@@ -105,9 +105,9 @@ impl LogShared {
         &self,
         offset: i64,
         options: &FetchOptions,
-        patience: Patience,
+        blocking: Blocking,
     ) -> Result<Lease> {
-        self.with_segments(|segments| self.fetch_from(segments, offset, options, patience))
+        self.with_segments(|segments| self.fetch_from(segments, offset, options, blocking))
             .inspect_err(|error| self.note_error(error))
     }
 
@@ -116,7 +116,7 @@ impl LogShared {
         segments: &[Arc<Segment>],
         offset: i64,
         options: &FetchOptions,
-        patience: Patience,
+        blocking: Blocking,
     ) -> Result<Lease> {
         let offsets = self.offsets.snapshot();
         let last_stable = self.offsets.last_stable().min(offsets.high_watermark);
@@ -135,12 +135,12 @@ impl LogShared {
         };
         let mut at = segments.partition_point(|s| s.base_offset() <= offset).saturating_sub(1);
         let mut budget = options.max_bytes;
-        let effort = Effort { verify: options.verify, patience };
+        let effort = Effort { verify: options.verify, blocking };
         while lease.next_offset < limit {
             let Some(segment) = segments.get(at) else { break };
             let (from, end) = (lease.next_offset, segment.tail().end_offset);
             let found = self.range_in(segment, from, limit, budget, effort, &lease.ranges);
-            match found.map_err(impatient) {
+            match found.map_err(as_would_block) {
                 Ok(Some((range, next_offset))) => {
                     budget = budget.saturating_sub(range.length.into());
                     let whole = range.position + range.length == segment.tail().bytes
@@ -168,7 +168,7 @@ impl LogShared {
             at += 1;
         }
         if options.isolation == Isolation::ReadCommitted && !lease.is_empty() {
-            lease.aborted = self.aborted(offset, lease.next_offset, patience)?;
+            lease.aborted = self.aborted(offset, lease.next_offset, blocking)?;
         }
         Ok(lease)
     }
@@ -212,14 +212,14 @@ impl LogShared {
         effort: Effort,
         before: &[LeaseRange],
     ) -> Result<Option<(LeaseRange, i64)>> {
-        if effort.patience == Patience::Short && segment.loaded_index().is_none() {
+        if effort.blocking == Blocking::Short && segment.loaded_index().is_none() {
             return Err(too_slow());
         }
         let file = segment.file(&self.open_files)?;
         let tail = segment.tail();
-        let only_cached = effort.patience == Patience::Short;
+        let only_cached = effort.blocking == Blocking::Short;
         if budget <= LARGE_BATCH_BYTES.into() && !only_cached && file.has_cheap_reads() {
-            super::look_up::touch_record(segment, &file, offset);
+            super::point_read::touch_record(segment, &file, offset);
         }
         let mut headers = Headers::new(&file, tail.bytes.into()).only_cached(only_cached);
         let Some((start, first)) = self.locate(segment, &mut headers, offset)? else {
@@ -252,11 +252,11 @@ impl LogShared {
             let last = file.read_cached_at(&mut [0], end - 1);
             last.map_err(|e| Error::io("read", segment.path(), e))?;
         }
-        let mut found = Found { start, base_offset: first.base_offset, end, next_offset };
+        let mut found = BatchRange { start, base_offset: first.base_offset, end, next_offset };
         if effort.verify == Verify::Once || segment.has_found_damage() {
-            found = self.check(segment, &file, found, effort.patience)?;
+            found = self.check(segment, &file, found, effort.blocking)?;
         }
-        let Found { end, next_offset, .. } = found;
+        let BatchRange { end, next_offset, .. } = found;
         let (Ok(position), Ok(length)) = (u32::try_from(start), u32::try_from(end - start)) else {
             unreachable!("positions in a segment fit 31 bits")
         };
@@ -265,13 +265,13 @@ impl LogShared {
             file,
             position,
             length,
-            log: Arc::clone(&self.leased),
+            log: Arc::clone(&self.lease_fence),
             last_batch: None,
             is_lent: AtomicBool::new(false),
         };
-        self.leased.check_cut(&range.segment, range.end())?;
+        self.lease_fence.check_cut(&range.segment, range.end())?;
         // After the lease is counted: a close either finds that, or is found here.
-        if self.leased.is_foreign() {
+        if self.lease_fence.has_external_writer() {
             range.last_batch =
                 Some(Arc::new(self.last_batch(segment, &range.file, range.end())?));
         }

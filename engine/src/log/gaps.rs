@@ -15,7 +15,11 @@ use std::sync::Arc;
 
 impl LogShared {
     /// Notes the records that are missing behind a segment whose index was just loaded.
-    pub(super) fn look_behind(&self, segment: &Arc<Segment>, index: &SegmentIndex) -> Result<()> {
+    pub(super) fn note_gap_after(
+        &self,
+        segment: &Arc<Segment>,
+        index: &SegmentIndex,
+    ) -> Result<()> {
         if self.segment_behind(segment).is_none() {
             return Ok(());
         }
@@ -50,7 +54,7 @@ impl LogShared {
             fault: BatchFault::Empty,
         };
         if segment.note_damage(damage.clone()) {
-            self.tell_damage(segment, &damage, "a segment is missing");
+            self.report_damage(segment, &damage, "a segment is missing");
         }
         Ok(())
     }

@@ -25,7 +25,7 @@ impl LogShared {
                 Err(reason) => self.rebuild_index(segment, &reason),
             }
         })?;
-        self.look_behind(segment, index)?;
+        self.note_gap_after(segment, index)?;
         Ok(index)
     }
 

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! An open after a crash that finds an intent carries it out to its end before it looks at the log
-//! (`recovery/cuts.rs`): so the log ends where it ended before, or where it was to be cut, and nowhere
+//! (`recovery/truncation.rs`): so the log ends where it ended before, or where it was to be cut, and nowhere
 //! between. No append comes between an intent and its clearing, so all that journals and files hold
 //! then is older than it.
 //!
@@ -184,7 +184,7 @@ pub(crate) fn write(
 
 /// What is in the file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Found {
+pub(crate) enum IntentFile {
     /// There is no file.
     NoFile,
     /// It holds no intent, as far as the page cache says: the disk may not agree.
@@ -197,9 +197,9 @@ pub(crate) enum Found {
 ///
 /// # Errors
 /// [`Error::Io`]. Bytes that are no intent are no error.
-pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Found> {
-    let Some((_, block)) = read_bytes(disk, dir)? else { return Ok(Found::NoFile) };
-    Ok(CutPoint::decode(&block).map_or(Found::NoIntent, Found::Intent))
+pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<IntentFile> {
+    let Some((_, block)) = read_bytes(disk, dir)? else { return Ok(IntentFile::NoFile) };
+    Ok(CutPoint::decode(&block).map_or(IntentFile::NoIntent, IntentFile::Intent))
 }
 
 /// The bytes of the file, which differ after each truncation, and which file it is. `None` if there is none.
@@ -259,7 +259,7 @@ pub(crate) fn cut_file(
     let failed = |op: &'static str| move |e: io::Error| Error::io(op, path, e);
     let stat = disk.stat(path).map_err(failed("look at"))?;
     if stat.links > 1 {
-        super::rewrite::replace_by_copy(disk, dir, path, position.min(stat.len))?;
+        super::fsync_recovery::replace_by_copy(disk, dir, path, position.min(stat.len))?;
     }
     let file = disk.open(path, OpenMode::ReadWrite).map_err(failed("open for writing"))?;
     if file.len().map_err(failed("look at"))? > position {
@@ -307,7 +307,7 @@ mod tests {
         // The file is opened and read first.
         world.fail_at(world.ios() + 2, libc::ENOSPC);
         assert!(matches!(write(disk.as_ref(), dir, &cut, true), Err(IntentError::Unknown(_))));
-        assert_eq!(read(disk.as_ref(), dir).unwrap(), Found::Intent(cut));
+        assert_eq!(read(disk.as_ref(), dir).unwrap(), IntentFile::Intent(cut));
     }
 
     proptest! {

@@ -8,12 +8,12 @@
 
 use super::{Log, LogShared};
 use crate::error::Error;
-use crate::journal::{Ahead, CATCH_UP_BYTES_MAX, EntryKind, Stretch};
+use crate::journal::{Ahead, CATCH_UP_BYTES_MAX, EntryKind, EntryRef};
 use crate::planted::{Bug, planted};
 
 /// A cut of a log at a place, a segment's base and a position in it: the log ends at `offset` there.
-pub(crate) fn cut_stretch(shared: &LogShared, place: (i64, u32), offset: i64) -> Stretch<'_> {
-    Stretch {
+pub(crate) fn cut_stretch(shared: &LogShared, place: (i64, u32), offset: i64) -> EntryRef<'_> {
+    EntryRef {
         kind: EntryKind::Cut,
         partition: &shared.name,
         topic_id: shared.topic_id,
@@ -110,7 +110,7 @@ impl Log {
         next_offset: i64,
         bytes: &[u8],
     ) -> bool {
-        let stretch = Stretch {
+        let stretch = EntryRef {
             kind: EntryKind::Append,
             partition: &self.shared.name,
             topic_id: self.shared.topic_id,

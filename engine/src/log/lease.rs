@@ -2,12 +2,12 @@
 //!
 //! The host sends them by sendfile or splice, or copies them; the bytes are Kafka's wire format as
 //! they are. While a lease lives its files are not unlinked, whatever retention does. What a
-//! truncation does to it is in `leased.rs`.
+//! truncation does to it is in `lease_fence.rs`.
 
 #![forbid(unsafe_code)]
 
 use super::contents::Contents;
-use super::leased::{LastBatch, Leased};
+use super::lease_fence::{LastBatch, LeaseFence};
 use crate::error::{Error, Result};
 use crate::format::Batches;
 use crate::io::{self, FileRef};
@@ -30,7 +30,7 @@ pub struct LeaseRange {
     pub(crate) file: FileRef,
     pub(crate) position: u32,
     pub(crate) length: u32,
-    pub(super) log: Arc<Leased>,
+    pub(super) log: Arc<LeaseFence>,
     /// If this process did not write the log when the range was taken.
     pub(super) last_batch: Option<Arc<LastBatch>>,
     /// The host has its descriptor, and counts as a reader until the range is dropped.
@@ -96,7 +96,9 @@ impl LeaseRange {
         self.log.check_cut(&self.segment, self.end())?;
         match &self.last_batch {
             Some(last) => last.check(segment, &self.file),
-            None if self.log.is_foreign() => self.log.check_since_close(segment, &self.file),
+            None if self.log.has_external_writer() => {
+                self.log.check_since_close(segment, &self.file)
+            }
             None => Ok(()),
         }
     }
@@ -406,7 +408,7 @@ impl LeaseRange {
     /// Sends bytes of the file; none if it would block. Those that a view has in memory only have no descriptor, and are
     /// copied. So are those that another process may cut: it would not wait for the send.
     fn send(&self, to: BorrowedFd<'_>, position: u64, length: usize) -> Result<usize> {
-        let sent = match self.file.fd().filter(|_| !self.log.is_foreign()) {
+        let sent = match self.file.fd().filter(|_| !self.log.has_external_writer()) {
             Some(fd) => {
                 let segment = self.segment.segment();
                 self.log.add_reader(segment, self.end());

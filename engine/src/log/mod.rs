@@ -23,28 +23,28 @@ mod close;
 mod contents;
 mod copy_in;
 mod epochs;
+mod fast_path;
 mod fetch;
+mod fsync_recovery;
 mod gaps;
 mod indexes;
 pub(crate) mod intent;
 mod journalled;
 mod lease;
-mod leased;
+mod lease_fence;
 mod list;
-mod look_up;
 mod offsets;
 mod park;
+mod point_read;
 mod prefix;
+mod producer_recovery;
 mod producers;
-mod quick;
-mod rebuild;
+mod remote_start;
 mod replace;
 mod reset;
-mod rewrite;
 mod roll;
 mod segments;
 mod shared;
-mod stated;
 mod summaries;
 mod suspend;
 mod sync;
@@ -54,9 +54,10 @@ mod watchers;
 mod write;
 
 pub(crate) use close::SharedSync;
-pub(crate) use copy_in::{Begun, CopyOrder, Gate, Incoming, Room};
+pub(crate) use copy_in::{CopyAdmission, CopyRequest, Gate, Incoming, Reservation};
 pub(crate) use epochs::Epochs;
-pub(crate) use fetch::Patience;
+pub(crate) use fast_path::FastBatch;
+pub(crate) use fetch::Blocking;
 pub use fetch::{FetchOptions, Isolation, Verify};
 pub(crate) use indexes::{Lag, read_index};
 pub(crate) use intent::{CutKind, CutPoint};
@@ -64,16 +65,15 @@ pub(crate) use journalled::cut_stretch;
 pub use lease::{Lease, LeaseRange};
 pub use list::{ListedOffset, OffsetQuery};
 pub(crate) use offsets::Offsets;
-pub(crate) use park::Kept;
-pub(crate) use quick::Quick;
-pub(crate) use rebuild::{KnownHeaders, Trust};
-pub(crate) use replace::{CleanedMark, Replacement, SwapOrder, SwapState};
+pub(crate) use park::ParkedState;
+pub(crate) use producer_recovery::{KnownHeaders, SnapshotTrust};
+pub(crate) use remote_start::RemoteStart;
+pub(crate) use replace::{CleanedMark, Replacement, SwapRequest, SwapState};
 pub(crate) use roll::{
     RELATIVE_OFFSET_MAX, create_segment, first_segment as create_first, write_index,
 };
 pub(crate) use segments::SegmentList;
 pub(crate) use shared::{AtomicI32Max, LogShared};
-pub(crate) use stated::StatedStart;
 pub(crate) use sync::SyncOutcome;
 pub(crate) use watchers::{Measure, Watcher, Watchers};
 pub(crate) use write::{AppendOrigin, AppendRequest, Staged, Staging, WriteOutcome, Written};
@@ -147,7 +147,7 @@ pub(crate) struct Log {
     /// Batches that a caller copies to the tail.
     copy_in: Option<copy_in::CopyIn>,
     /// For appends that go the short way.
-    lookahead: Option<quick::Lookahead>,
+    lookahead: Option<fast_path::Lookahead>,
 }
 
 /// A segment that is no longer part of its log.
@@ -215,7 +215,7 @@ impl Log {
 
     /// The segment that takes appends, for who follows another process's log instead of writing one.
     pub(crate) fn into_active(self) -> ActiveSegment {
-        self.shared.leased.set_foreign();
+        self.shared.lease_fence.set_external_writer();
         self.active
     }
 
@@ -265,7 +265,7 @@ impl Log {
         if before <= offsets.log_start {
             return Ok(offsets.log_start);
         }
-        self.shared.stated_start.moves_to(before);
+        self.shared.remote_start.moves_to(before);
         self.delete_below(before)
     }
 
@@ -292,7 +292,7 @@ impl Log {
         self.shared.offsets.advance_log_start(before);
         // Whoever waits at an offset that is gone hears of it.
         self.shared.watchers.call_all();
-        if self.epochs.truncate_prefix(self.shared.stated_start.epochs_from(before)) {
+        if self.epochs.truncate_prefix(self.shared.remote_start.epochs_from(before)) {
             // Not to the disk now: an open cuts them to the log start, ours and Kafka's.
             self.epochs_behind = true;
             self.shared.epochs.store(Arc::new(self.epochs.clone()));
@@ -348,7 +348,7 @@ impl Log {
     /// Has the files of a retired segment unlinked when no lease holds them, also none from before a truncation.
     fn await_unlink(&mut self, segment: Arc<Segment>, files: Vec<PathBuf>) {
         let before: Vec<_> =
-            self.shared.leased.before(&segment).into_iter().map(|(one, _)| one).collect();
+            self.shared.lease_fence.before(&segment).into_iter().map(|(one, _)| one).collect();
         before.iter().for_each(|one| one.retire());
         self.retired.push(RetiredSegment { segment, files, is_urgent: false, before });
     }

@@ -13,14 +13,14 @@ const KEPT_BYTES_MAX: usize = 1024;
 
 /// What a log knows that its files do not tell.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Kept {
+pub(crate) struct ParkedState {
     /// When its active segment became active, Unix ms.
     created_ms: i64,
     /// Its producers, if no record is left: then there is no snapshot of them.
     producers: Box<[ProducerState]>,
 }
 
-impl Kept {
+impl ParkedState {
     /// Bytes of memory beside itself.
     pub(crate) fn memory_bytes(&self) -> u64 {
         size_of_val(&*self.producers) as u64
@@ -57,7 +57,7 @@ impl Log {
 
     /// What is to be kept of it, which is let go then; `None` if that is too much. With `forgets` the last batch of
     /// each producer will do, where a restart would keep none.
-    pub(crate) fn let_go(&mut self, forgets: bool) -> Result<Option<Kept>> {
+    pub(crate) fn let_go(&mut self, forgets: bool) -> Result<Option<ParkedState>> {
         self.sweep_producers();
         let offsets = self.shared.offsets.snapshot();
         let is_too_much = |producers: &[ProducerState]| size_of_val(producers) > KEPT_BYTES_MAX;
@@ -74,11 +74,11 @@ impl Log {
         // Not before: a log that goes on would take its name for durable.
         self.remove_intent()?;
         let created_ms = self.active.created_ms;
-        Ok(Some(Kept { created_ms, producers: producers.into() }))
+        Ok(Some(ParkedState { created_ms, producers: producers.into() }))
     }
 
     /// Takes back what was kept of it.
-    pub(crate) fn take_up(&mut self, kept: &Kept) {
+    pub(crate) fn take_up(&mut self, kept: &ParkedState) {
         self.active.created_ms = kept.created_ms;
         if !kept.producers.is_empty() {
             self.set_producer_states(&kept.producers);

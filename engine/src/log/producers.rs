@@ -12,7 +12,7 @@
 //! Files are made from the log and can be made again: `.txnindex` gets its entry when a transaction is
 //! aborted, is complete when its segment is sealed, and goes with every sync that covers a marker in it; a snapshot is taken at each
 //! roll, at the close, and now and then between, so that who opens the directory after a kill reads
-//! little. `log/rebuild.rs` says which of them a start believes.
+//! little. `log/producer_recovery.rs` says which of them a start believes.
 //!
 //! A host moves the high watermark from any thread, and that can make transactions stable. The list of these
 //! transactions is under a lock that the shard and the host take, and readers never take.
@@ -20,10 +20,10 @@
 #![forbid(unsafe_code)]
 
 use super::fetch::too_slow;
-use super::rebuild::{KnownHeaders, Rebuild, Rebuilt, Trust};
+use super::producer_recovery::{KnownHeaders, ProducerRecovery, RecoveredProducers, SnapshotTrust};
 use super::summaries::count_step;
 use super::write::{AppendOrigin, AppendRequest, Written};
-use super::{Log, LogShared, Patience};
+use super::{Blocking, Log, LogShared};
 use crate::error::{Error, Result};
 use crate::format::BatchHeader;
 use crate::io::{Disk, FileRef, OpenMode};
@@ -74,7 +74,7 @@ impl LogProducers {
         self.state.history()
     }
 
-    pub(super) fn new(rebuilt: Rebuilt) -> LogProducers {
+    pub(super) fn new(rebuilt: RecoveredProducers) -> LogProducers {
         LogProducers {
             state: rebuilt.producers,
             aborted: rebuilt.active_aborted,
@@ -111,14 +111,14 @@ impl LogShared {
         &self,
         from: i64,
         to: i64,
-        patience: Patience,
+        blocking: Blocking,
     ) -> Result<Vec<AbortedTransaction>> {
         let segments = self.segments.load();
         let mut at = segments.partition_point(|s| s.base_offset() <= from).saturating_sub(1);
         let mut found = Vec::new();
         while let Some(segment) = segments.get(at) {
             count_step();
-            if patience == Patience::Short && !segment.has_aborted_in_memory() {
+            if blocking == Blocking::Short && !segment.has_aborted_in_memory() {
                 return Err(too_slow());
             }
             if let Some(entries) = self.aborted_of(segment, at + 1 == segments.len())?
@@ -149,7 +149,7 @@ impl LogShared {
                 Err(reason) => {
                     let file = names::path(&self.dir, segment.base_offset(), names::TXN_INDEX);
                     tracing::warn!(file = %file.display(), reason, "made anew from the log");
-                    super::rebuild::aborted_from_log(self, segment)?
+                    super::producer_recovery::aborted_from_log(self, segment)?
                 }
             };
             if entries.is_empty() {
@@ -170,7 +170,7 @@ pub(super) fn read_aborted(
     segment: &Segment,
 ) -> Result<std::result::Result<Vec<AbortedTransaction>, String>> {
     let path = names::path(dir, segment.base_offset(), names::TXN_INDEX);
-    let bytes = super::rebuild::read_file(disk, &path)?;
+    let bytes = super::producer_recovery::read_file(disk, &path)?;
     Ok(match bytes {
         None => Ok(Vec::new()),
         Some(bytes) => decode_aborted(&bytes, segment.base_offset()),
@@ -467,8 +467,12 @@ impl Log {
 
     /// Reads what is known of producers from the newest snapshot that `trust` lets pass and from the
     /// log behind it; at the open, and when the log was cut at its end.
-    pub(crate) fn load_producers(&mut self, trust: Trust, known: &KnownHeaders) -> Result<()> {
-        let rebuild = Rebuild {
+    pub(crate) fn load_producers(
+        &mut self,
+        trust: SnapshotTrust,
+        known: &KnownHeaders,
+    ) -> Result<()> {
+        let rebuild = ProducerRecovery {
             shared: &self.shared,
             disk: self.disk.as_ref(),
             trust,
@@ -490,7 +494,7 @@ impl Log {
             let is_walked = segment.tail().end_offset > self.producers.walked_from
                 || Arc::ptr_eq(segment, &self.active.segment);
             if !is_walked && paths.contains(&segment.path()) {
-                super::rebuild::remake_aborted(&self.shared, segment)?;
+                super::producer_recovery::remake_aborted(&self.shared, segment)?;
             }
         }
         Ok(())

@@ -98,7 +98,7 @@ pub(crate) struct Replacement {
 }
 
 /// What the cleaner asks of the log's owner.
-pub(crate) enum SwapOrder {
+pub(crate) enum SwapRequest {
     /// Begin with this one.
     Begin(Box<Replacement>),
     /// The names are synced: take the next step.
@@ -161,13 +161,13 @@ pub(super) fn numbered_deleted_name(dir: &Path, base: i64, suffix: &str, number:
 
 impl Log {
     /// Does what the cleaner asks.
-    pub(crate) fn swap(&mut self, order: SwapOrder) -> Result<SwapState> {
+    pub(crate) fn swap(&mut self, order: SwapRequest) -> Result<SwapState> {
         match order {
-            SwapOrder::Begin(replacement) => self.begin_swap(*replacement),
-            SwapOrder::Next => self.next_swap_step(),
-            SwapOrder::Undo => self.undo_swap(),
-            SwapOrder::Settle => self.settle_swap().map(|()| SwapState::Done),
-            SwapOrder::Cleaned { offset, cuts } => {
+            SwapRequest::Begin(replacement) => self.begin_swap(*replacement),
+            SwapRequest::Next => self.next_swap_step(),
+            SwapRequest::Undo => self.undo_swap(),
+            SwapRequest::Settle => self.settle_swap().map(|()| SwapState::Done),
+            SwapRequest::Cleaned { offset, cuts } => {
                 if cuts != self.shared.cleaned.cuts() {
                     return Ok(SwapState::Stale);
                 }

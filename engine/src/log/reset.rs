@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{CutPoint, Epochs, KnownHeaders, Log, Trust};
+use super::{CutPoint, Epochs, KnownHeaders, Log, SnapshotTrust};
 use crate::error::Result;
 use std::sync::Arc;
 
@@ -41,9 +41,9 @@ impl Log {
         self.journalled.on_synced(to, Some(0));
         let list = vec![Arc::clone(&self.active.segment)];
         self.shared.list_after_cut(list.into());
-        self.shared.stated_start.moves_to(to);
+        self.shared.remote_start.moves_to(to);
         self.epochs = Epochs::new(Vec::new(), to, to);
         self.store_epochs()?;
-        self.load_producers(Trust::UpToLogEnd, &KnownHeaders::default())
+        self.load_producers(SnapshotTrust::UpToLogEnd, &KnownHeaders::default())
     }
 }

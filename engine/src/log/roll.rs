@@ -141,7 +141,7 @@ impl Log {
         self.sync.segment_sealed(old, old_file);
         self.journalled.on_rolled(base_offset);
         let list = self.shared.segments.load().with(Arc::clone(&self.active.segment));
-        self.look_at_size(&list);
+        self.check_size_limit(&list);
         self.shared.segments.store(Arc::new(list));
         tracing::debug!(partition = %self.shared.name, base_offset, "rolled");
         Ok(())
@@ -149,7 +149,7 @@ impl Log {
 
     /// Tells the engine if the log is over a limit without its first segment, which may go then. The limit of the directory it has
     /// to find out itself.
-    fn look_at_size(&self, list: &SegmentList) {
+    fn check_size_limit(&self, list: &SegmentList) {
         let ([_, rest @ ..], [.., sealed, _]) = (&**list, &**list) else { return };
         let bytes = rest.iter().map(|segment| u64::from(segment.tail().bytes)).sum();
         let start = rest.first().map_or(0, |segment| segment.base_offset());
@@ -185,7 +185,7 @@ impl Log {
     /// Creates the next segment, durably before it has a byte: a later one must not survive a power
     /// cut that takes this one.
     pub(super) fn create_next(&mut self, base_offset: i64) -> Result<NewSegment> {
-        self.shared.space.owner.look()?;
+        self.shared.space.dir_fence.verify()?;
         let created = create_segment(self.disk.as_ref(), &self.shared.dir, base_offset);
         let created = created.and_then(|segment| match planted(Bug::NoDirectorySync) {
             true => Ok(segment),

@@ -8,10 +8,10 @@
 
 use super::summaries::{Summaries, Summary, count_step};
 use crate::error::Result;
-use crate::growing::Growing;
 use crate::memory;
 use crate::producers::AbortedEntries;
 use crate::segment::Segment;
+use crate::shared_vec::SharedVec;
 use crate::sync::{Mutex, MutexGuard};
 use std::convert::Infallible;
 use std::ops::{Deref, Range};
@@ -22,7 +22,7 @@ const FEW: usize = 4;
 
 /// Segments in offset order; the last one is active. Never empty.
 pub(crate) struct SegmentList {
-    segments: Growing<Arc<Segment>>,
+    segments: SharedVec<Arc<Segment>>,
     /// Number of the first one, counted since the list was made anew.
     first: usize,
     sealed: Arc<Sealed>,
@@ -31,32 +31,32 @@ pub(crate) struct SegmentList {
 /// Shared by lists that came from each other.
 #[derive(Default)]
 struct Sealed {
-    newest: Mutex<Known<Newest>>,
-    aborted: Mutex<Known<Aborted>>,
-    bytes: Mutex<Known<Bytes>>,
+    newest: Mutex<SummaryCache<MaxTimestamp>>,
+    aborted: Mutex<SummaryCache<Aborted>>,
+    bytes: Mutex<SummaryCache<Bytes>>,
 }
 
-struct Known<T> {
+struct SummaryCache<T> {
     /// Number of the first segment here.
     first: usize,
     summaries: Summaries<T>,
 }
 
-impl<T> Default for Known<T> {
-    fn default() -> Known<T> {
-        Known { first: 0, summaries: Summaries::default() }
+impl<T> Default for SummaryCache<T> {
+    fn default() -> SummaryCache<T> {
+        SummaryCache { first: 0, summaries: Summaries::default() }
     }
 }
 
 /// The largest timestamp.
 #[derive(Clone, Copy)]
-struct Newest(i64);
+struct MaxTimestamp(i64);
 
-impl Summary for Newest {
-    const EMPTY: Newest = Newest(i64::MIN);
+impl Summary for MaxTimestamp {
+    const EMPTY: MaxTimestamp = MaxTimestamp(i64::MIN);
 
-    fn merge(self, other: Newest) -> Newest {
-        Newest(self.0.max(other.0))
+    fn merge(self, other: MaxTimestamp) -> MaxTimestamp {
+        MaxTimestamp(self.0.max(other.0))
     }
 }
 
@@ -146,7 +146,7 @@ impl SegmentList {
         timestamp: i64,
         newest: impl Fn(&Arc<Segment>) -> Result<i64>,
     ) -> Result<usize> {
-        let (known, gone) = self.learn(&self.sealed.newest, |one| newest(one).map(Newest))?;
+        let (known, gone) = self.learn(&self.sealed.newest, |one| newest(one).map(MaxTimestamp))?;
         let among = gone + from..gone + self.sealed_count();
         let found = known.summaries.find(among, |newest| newest.0 >= timestamp);
         Ok(found.map_or(self.sealed_count().max(from), |at| at - gone))
@@ -155,7 +155,7 @@ impl SegmentList {
     /// The largest timestamp of all segments.
     pub(super) fn newest(&self, newest: impl Fn(&Arc<Segment>) -> Result<i64>) -> Result<i64> {
         let active = self.last().map_or(Ok(i64::MIN), &newest)?;
-        let (known, gone) = self.learn(&self.sealed.newest, |one| newest(one).map(Newest))?;
+        let (known, gone) = self.learn(&self.sealed.newest, |one| newest(one).map(MaxTimestamp))?;
         Ok(known.summaries.sum(gone..gone + self.sealed_count()).0.max(active))
     }
 
@@ -197,13 +197,13 @@ impl SegmentList {
     /// Asks for what is not known of the sealed segments. Also gives how many of the summaries are of segments that are gone.
     fn learn<'k, T: Summary, E>(
         &self,
-        known: &'k Mutex<Known<T>>,
+        known: &'k Mutex<SummaryCache<T>>,
         of: impl Fn(&Arc<Segment>) -> std::result::Result<T, E>,
-    ) -> std::result::Result<(MutexGuard<'k, Known<T>>, usize), E> {
+    ) -> std::result::Result<(MutexGuard<'k, SummaryCache<T>>, usize), E> {
         let mut known = known.lock();
         // Retention has taken most of what is known, or this list is from before that.
         if self.first.checked_sub(known.first).is_none_or(|gone| gone > known.summaries.len() / 2) {
-            *known = Known { first: self.first, summaries: Summaries::default() };
+            *known = SummaryCache { first: self.first, summaries: Summaries::default() };
         }
         let (gone, count) = (self.first - known.first, known.summaries.len());
         let unknown = self.get(count - gone..self.sealed_count()).unwrap_or_default();

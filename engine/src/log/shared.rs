@@ -6,11 +6,11 @@
 
 use super::epochs::Epochs;
 use super::lease::LeaseRange;
-use super::leased::Leased;
+use super::lease_fence::LeaseFence;
 use super::offsets::Offsets;
+use super::remote_start::RemoteStart;
 use super::replace::CleanedMark;
 use super::segments::SegmentList;
-use super::stated::StatedStart;
 use super::watchers::Watchers;
 use crate::config::PartitionSettings;
 use crate::error::{Error, Result};
@@ -44,7 +44,7 @@ pub(crate) struct LogShared {
     pub(crate) config: ArcSwap<PartitionSettings>,
     pub(crate) offsets: Offsets,
     /// For logs that begin in a remote store.
-    pub(crate) stated_start: StatedStart,
+    pub(crate) remote_start: RemoteStart,
     pub(crate) segments: ArcSwap<SegmentList>,
     pub(crate) epochs: ArcSwap<Epochs>,
     pub(crate) open_files: Arc<OpenFiles>,
@@ -55,7 +55,7 @@ pub(crate) struct LogShared {
     /// A truncation is changing files, and the list of segments does not show it yet.
     pub(crate) is_being_cut: AtomicBool,
     /// What its leases know of truncations.
-    pub(crate) leased: Arc<Leased>,
+    pub(crate) lease_fence: Arc<LeaseFence>,
     /// The log has failed, perhaps in a truncation, whose end nobody needs to wait for then.
     pub(crate) has_failed: AtomicBool,
     /// Bytes appended since the log was opened.
@@ -108,7 +108,7 @@ impl LogShared {
             + memory::arc::<PartitionSettings>()
             + memory::arc::<SegmentList>()
             + segments.memory_bytes()
-            + self.leased.memory_bytes()
+            + self.lease_fence.memory_bytes()
             + memory::arc::<Epochs>()
             + memory::array::<(i32, i64)>(self.epochs.load().entries().len());
         memory.waiters += self.watchers.memory_bytes();

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a suspended log tries to go on.
-const TRY_EVERY: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// What a suspended log has to do before it goes on.
 pub(super) struct Suspended {
@@ -42,7 +42,7 @@ impl Log {
         self.lookahead = None;
         // A write to a mapped page would end the process.
         self.shared.open_files.close_windows();
-        let next_try = self.clock.monotonic() + TRY_EVERY;
+        let next_try = self.clock.monotonic() + RETRY_BACKOFF;
         let before = self.suspended.take();
         if before.is_none() {
             let text =
@@ -86,9 +86,9 @@ impl Log {
         else {
             return;
         };
-        suspended.next_try = now + TRY_EVERY;
+        suspended.next_try = now + RETRY_BACKOFF;
         let half_made = suspended.half_made;
-        if self.check_alive().is_err() {
+        if self.check_fs_health().is_err() {
             return;
         }
         // The next open must not believe the page cache if this one ends meanwhile.

@@ -33,7 +33,7 @@ pub(super) struct SyncState {
     index_files: Vec<(i64, FileRef)>,
     /// Names in the directory are newer than its last sync.
     names_changed: bool,
-    running: Option<Running>,
+    running: Option<SyncInFlight>,
     /// End of what the newest finished or running sync covers.
     covered: i64,
     /// Bytes written since the newest sync began.
@@ -50,7 +50,7 @@ impl SyncState {
     }
 }
 
-struct Running {
+struct SyncInFlight {
     /// What is synced when all of it has come back, and where that is in the active segment.
     up_to: i64,
     active_base: i64,
@@ -222,7 +222,7 @@ impl Log {
             self.shared.offsets.advance_synced(up_to);
             self.shared.notify_durable();
         } else {
-            self.sync.running = Some(Running {
+            self.sync.running = Some(SyncInFlight {
                 up_to,
                 active_base: self.active.segment.base_offset(),
                 position: self.active.bytes,
@@ -292,7 +292,7 @@ impl Log {
     }
 
     /// Where the end of a finished sync is in the segment that is active now.
-    fn active_position_of(&self, running: &Running) -> Option<u32> {
+    fn active_position_of(&self, running: &SyncInFlight) -> Option<u32> {
         let active_base = self.active.segment.base_offset();
         if active_base == running.active_base {
             return Some(running.position);

@@ -20,13 +20,13 @@ use crate::events::EventKind;
 use crate::format::BatchHeader;
 use crate::io::{FileRef, OpenMode};
 use crate::journal::Ahead;
+use crate::kv::Store;
 use crate::offset::Offset;
 use crate::planted::{Bug, planted};
 use crate::segment::{
     Headers, IndexWriter, OFFSET_ENTRY, Scanned, Scanner, Segment, SegmentIndex, TIME_ENTRY, Tail,
     names,
 };
-use crate::state::Store;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -147,7 +147,7 @@ impl Log {
     /// is told next would hold without an intent.
     pub(super) fn intend(&mut self, cut: &CutPoint) -> Result<()> {
         let written = intent::write(self.disk.as_ref(), &self.shared.dir, cut, !self.cuts.is_named);
-        let written = written.and_then(|()| self.check_alive().map_err(IntentError::Unknown));
+        let written = written.and_then(|()| self.check_fs_health().map_err(IntentError::Unknown));
         match written {
             Ok(()) => {
                 self.cuts.is_named = true;
@@ -229,7 +229,7 @@ impl Log {
         if !planted(Bug::IntentClearedEarly) {
             intent::clear(self.disk.as_ref(), &self.shared.dir)?;
         }
-        self.check_alive()?;
+        self.check_fs_health()?;
         self.shared.watchers.call_all();
         Ok(self.shared.offsets.log_end())
     }
@@ -314,24 +314,24 @@ impl Log {
             self.active.segment.set_aborted(None);
             return Ok(());
         }
-        self.load_producers(super::Trust::UpToLogEnd, &super::KnownHeaders::default())
+        self.load_producers(super::SnapshotTrust::UpToLogEnd, &super::KnownHeaders::default())
     }
 
     /// Tells the leases of a segment that it is cut. If somebody goes on reading those bytes by a descriptor, the file is left
     /// to this reader, and a copy of what stays takes its place.
     fn cut_leases(&self, segment: &Arc<Segment>, cut: &CutPoint) -> Result<()> {
-        let leased = &self.shared.leased;
-        let taken = leased.begin_cut(segment, cut);
-        for _ in (0..READER_WAITS).take_while(|_| leased.has_readers(&taken)) {
+        let lease_fence = &self.shared.lease_fence;
+        let taken = lease_fence.begin_cut(segment, cut);
+        for _ in (0..READER_WAITS).take_while(|_| lease_fence.has_readers(&taken)) {
             std::thread::sleep(READER_WAIT);
         }
-        if !leased.has_readers(&taken) || planted(Bug::LentFileCut) {
+        if !lease_fence.has_readers(&taken) || planted(Bug::LentFileCut) {
             return Ok(());
         }
         let (disk, path) = (self.disk.as_ref(), segment.path());
         let stat = disk.stat(path).map_err(|e| Error::io("look at", path, e))?;
         let length = stat.len.min(cut.position.into());
-        match super::rewrite::replace_by_copy(disk, &self.shared.dir, path, length) {
+        match super::fsync_recovery::replace_by_copy(disk, &self.shared.dir, path, length) {
             // The file is as it was, unless it is the directory that could not be synced.
             Err(Error::NoSpace { path }) if path != self.shared.dir => {
                 let partition = &self.shared.name;

@@ -110,7 +110,7 @@ impl<R> Staging<R> {
     /// Forgets all of it; everything staged has been finished.
     pub(crate) fn clear(&mut self) {
         debug_assert!(self.replies.iter().all(Option::is_none), "somebody was not answered");
-        self.cut(&Stretches::default());
+        self.cut(&StagingPosition::default());
         self.spent_bytes = 0;
     }
 
@@ -122,15 +122,15 @@ impl<R> Staging<R> {
         }
     }
 
-    fn end(&self) -> Stretches {
-        Stretches {
+    fn end(&self) -> StagingPosition {
+        StagingPosition {
             bytes: self.bytes.len(),
             batches: self.batches.len(),
             replies: self.replies.len(),
         }
     }
 
-    fn cut(&mut self, to: &Stretches) {
+    fn cut(&mut self, to: &StagingPosition) {
         self.bytes.truncate(to.bytes);
         self.batches.truncate(to.batches);
         self.replies.truncate(to.replies);
@@ -139,7 +139,7 @@ impl<R> Staging<R> {
 
 /// A place in the staging buffer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Stretches {
+struct StagingPosition {
     bytes: usize,
     batches: usize,
     replies: usize,
@@ -148,8 +148,8 @@ struct Stretches {
 /// What one log has in the staging buffer: its part of it, and the offsets it will have.
 #[must_use = "it must be finished"]
 pub(crate) struct Staged {
-    from: Stretches,
-    to: Stretches,
+    from: StagingPosition,
+    to: StagingPosition,
     next_offset: i64,
     /// The journal has it.
     handed_over: bool,

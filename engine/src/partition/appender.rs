@@ -7,7 +7,8 @@ use crate::error::{Error, Result};
 use crate::format::{BatchFault, NewRecord};
 use crate::log::{AppendRequest, LogShared};
 use crate::shard::{
-    AppendReply, Gather, GatherLimits, Message, Pushed, Receipt, Refused, Reply, spin_until,
+    Accumulator, AccumulatorLimits, AppendReply, Message, Pushed, Receipt, Refused, Reply,
+    spin_until,
 };
 use std::borrow::Cow;
 use std::ops::Range;
@@ -67,7 +68,7 @@ impl Default for AppenderOptions {
 pub struct Appender {
     partition: Partition,
     options: AppenderOptions,
-    gather: Arc<Gather>,
+    accumulator: Arc<Accumulator>,
 }
 
 impl Partition {
@@ -77,7 +78,11 @@ impl Partition {
     /// [`crate::Error::Closed`], and what opening a parked partition meets.
     pub fn appender(&self, options: AppenderOptions) -> Result<Appender> {
         self.log()?;
-        Ok(Appender { partition: self.clone(), options, gather: Gather::new(options.receipts) })
+        Ok(Appender {
+            partition: self.clone(),
+            options,
+            accumulator: Accumulator::new(options.receipts),
+        })
     }
 }
 
@@ -110,7 +115,7 @@ impl Appender {
         let dated = self.dated(records);
         let records = self.in_time(&log, &dated)?;
         loop {
-            match self.gather.push(records, limits) {
+            match self.accumulator.push(records, limits) {
                 Ok(Pushed::In(numbers, calls)) => {
                     if calls {
                         self.call();
@@ -142,13 +147,13 @@ impl Appender {
     /// How many records were handed over.
     #[must_use]
     pub fn appended(&self) -> u64 {
-        self.gather.appended()
+        self.accumulator.appended()
     }
 
     /// Records below this number are in the log, as durable as was asked for.
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
-        self.gather.acknowledged()
+        self.accumulator.acknowledged()
     }
 
     /// Waits until the record with this number is acknowledged, and so all before it.
@@ -157,7 +162,7 @@ impl Appender {
     /// What the first failed write met, if it was not after this record; [`crate::Error::Config`] for a number that no
     /// record has yet.
     pub fn wait(&self, number: u64) -> Result<()> {
-        if number >= self.gather.appended() {
+        if number >= self.accumulator.appended() {
             let reason = format!("no record has the number {number} yet");
             return Err(Error::Config { key: "number", reason });
         }
@@ -169,25 +174,25 @@ impl Appender {
     /// # Errors
     /// What the first failed write met.
     pub fn flush(&self) -> Result<u64> {
-        let below = self.gather.appended();
+        let below = self.accumulator.appended();
         self.wait_below(below)?;
         Ok(below)
     }
 
     fn wait_below(&self, below: u64) -> Result<()> {
-        if let Some(outcome) = self.gather.outcome(below) {
+        if let Some(outcome) = self.accumulator.outcome(below) {
             return outcome;
         }
         self.partition.check_may_wait()?;
-        self.partition.inner.shard.drive_until(|| self.gather.outcome(below).is_some());
-        spin_until(|| self.gather.acknowledged() >= below);
-        self.gather.wait_for(below)
+        self.partition.inner.shard.drive_until(|| self.accumulator.outcome(below).is_some());
+        spin_until(|| self.accumulator.acknowledged() >= below);
+        self.accumulator.wait_for(below)
     }
 
     /// Moves to the end of `into` where records are that were acknowledged since the last call, in order. Nothing
     /// without [`AppenderOptions::receipts`].
     pub fn receipts(&self, into: &mut Vec<Receipt>) {
-        self.gather.take_receipts(into);
+        self.accumulator.take_receipts(into);
     }
 
     /// The records before the first whose timestamp the topic does not take now: one at least.
@@ -213,11 +218,11 @@ impl Appender {
     }
 
     /// What the partition's settings of now allow.
-    fn limits(&self, log: &LogShared) -> GatherLimits {
+    fn limits(&self, log: &LogShared) -> AccumulatorLimits {
         let config = log.config.load();
         let segment = config.segment_bytes as usize;
         let max = (config.batch_bytes_max as usize).min(segment);
-        GatherLimits {
+        AccumulatorLimits {
             batch_bytes: self.options.batch_bytes.min(max),
             batch_bytes_max: max,
             bytes_max: self.options.gathered_bytes_max.min(segment),
@@ -229,7 +234,8 @@ impl Appender {
     fn call(&self) {
         let AppendOptions { durability, .. } = self.options.append;
         // What it takes is not known yet, and bounded by the gather itself.
-        let reply = AppendReply { reply: Reply::gather(&self.gather), durability, bytes: 0 };
+        let reply =
+            AppendReply { reply: Reply::accumulator(&self.accumulator), durability, bytes: 0 };
         let request =
             AppendRequest { bytes: Default::default(), origin: leader(self.options.append), reply };
         let Partition { inner } = &self.partition;
@@ -237,8 +243,8 @@ impl Appender {
     }
 
     fn wait_for_room(&self) {
-        self.partition.inner.shard.drive_until(|| self.gather.has_room());
-        spin_until(|| self.gather.has_room());
-        self.gather.wait_for_room();
+        self.partition.inner.shard.drive_until(|| self.accumulator.has_room());
+        spin_until(|| self.accumulator.has_room());
+        self.accumulator.wait_for_room();
     }
 }

@@ -5,7 +5,9 @@
 use super::{Partition, ToAppend};
 use crate::config::PartitionSettings;
 use crate::error::Result;
-use crate::format::{Asked, Batch, BatchFault, BatchHeader, Batches, Correction, recompressed};
+use crate::format::{
+    Batch, BatchFault, BatchHeader, Batches, Correction, ValidationRules, recompressed,
+};
 use crate::log::{AppendOrigin, LogShared};
 use bytes::{Bytes, BytesMut};
 
@@ -80,7 +82,7 @@ impl Partition {
     }
 
     /// What the topic asks of records now.
-    pub(super) fn asked_of(&self, config: &PartitionSettings) -> Asked {
+    pub(super) fn asked_of(&self, config: &PartitionSettings) -> ValidationRules {
         config.asked(|| self.terms().clock.now_ms())
     }
 }
@@ -89,7 +91,7 @@ impl Partition {
 pub(super) fn check_for(
     batch: &Batch<'_>,
     origin: AppendOrigin,
-    asked: &Asked,
+    asked: &ValidationRules,
 ) -> std::result::Result<Option<Correction>, BatchFault> {
     match origin {
         AppendOrigin::Leader(_) | AppendOrigin::Transaction(_) | AppendOrigin::Expecting { .. } => {

@@ -15,9 +15,11 @@
 use super::check::check_for;
 use super::{AppendOptions, Partition, leader};
 use crate::error::{Error, Result};
-use crate::format::{Asked, Batch, BatchFault, BatchHeader, HEADER_BYTES, stamp_head};
+use crate::format::{Batch, BatchFault, BatchHeader, HEADER_BYTES, ValidationRules, stamp_head};
 use crate::io::{BorrowedFile, Disk, File, FileRef, OpenMode, receive};
-use crate::log::{AppendOrigin, Begun, CopyOrder, Gate, Incoming, LogShared, Room, Written};
+use crate::log::{
+    AppendOrigin, CopyAdmission, CopyRequest, Gate, Incoming, LogShared, Reservation, Written,
+};
 use crate::planted::{Bug, planted};
 use crate::segment::{is_reserve, names};
 use crate::shard::{AppendInfo, Durability};
@@ -39,10 +41,10 @@ const RECEIVED: &str = ".received.deleted";
 const TRIES: u32 = 4;
 
 /// Between two looks whether another copy has left the tail, or syncs have caught up.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Looks at syncs that are behind before a copy goes on all the same: a disk that does not sync fails it.
-const BEHIND_LOOKS: u32 = 5_000;
+const SYNC_LAG_POLLS_MAX: u32 = 5_000;
 
 /// Where batches come from: a descriptor of the host's, and how many bytes to take.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +75,7 @@ impl<'fd> FdSource<'fd> {
 
 /// The part of a file that has the batches.
 #[derive(Clone, Copy)]
-struct Given<'a> {
+struct SourceRange<'a> {
     file: &'a dyn File,
     position: u64,
     /// What there should be.
@@ -82,7 +84,7 @@ struct Given<'a> {
     length: u64,
 }
 
-impl Given<'_> {
+impl SourceRange<'_> {
     /// True if nothing but space that a log has reserved comes from `at` on: the end of a segment that is written to, or was
     /// when its process died.
     fn has_only_reserve(&self, at: u64) -> Result<bool> {
@@ -93,13 +95,13 @@ impl Given<'_> {
 }
 
 /// A file of ours that a stream was taken to; removed when it is dropped.
-struct Received<'a> {
+struct SpoolFile<'a> {
     disk: &'a dyn Disk,
     path: PathBuf,
     file: FileRef,
 }
 
-impl Drop for Received<'_> {
+impl Drop for SpoolFile<'_> {
     fn drop(&mut self) {
         if let Err(error) = self.disk.remove_file(&self.path) {
             // The next open of the partition removes it.
@@ -175,7 +177,7 @@ impl Partition {
             let received = self.receive(&log, &source)?;
             let length = received.file.len().map_err(|e| Error::io("stat", &received.path, e))?;
             let file = received.file.as_ref();
-            let given = Given { file, position: 0, wanted: source.length, length };
+            let given = SourceRange { file, position: 0, wanted: source.length, length };
             return self.copy_given(&log, given, origin, durability);
         };
         if !fd.is_regular().map_err(read_error)? {
@@ -183,12 +185,12 @@ impl Partition {
             return Err(Error::Config { key: "source", reason });
         }
         let length = fd.len().map_err(read_error)?.saturating_sub(position).min(source.length);
-        let given = Given { file: &fd, position, wanted: source.length, length };
+        let given = SourceRange { file: &fd, position, wanted: source.length, length };
         self.copy_given(&log, given, origin, durability)
     }
 
     /// Takes a stream to a file beside the segments.
-    fn receive<'l>(&self, log: &'l LogShared, source: &FdSource<'_>) -> Result<Received<'l>> {
+    fn receive<'l>(&self, log: &'l LogShared, source: &FdSource<'_>) -> Result<SpoolFile<'l>> {
         static NUMBER: AtomicI64 = AtomicI64::new(0);
         if !log.space.admits(source.length.saturating_mul(2)) {
             return Err(log.space.error());
@@ -199,7 +201,7 @@ impl Partition {
         let file = disk
             .open(&path, OpenMode::CreateOrTruncate)
             .map_err(|e| Error::io("create", &path, e))?;
-        let received = Received { disk, path, file };
+        let received = SpoolFile { disk, path, file };
         let got = receive(received.file.as_ref(), source.fd, source.length);
         got.map_err(|e| Error::io("receive into", &received.path, e))?;
         Ok(received)
@@ -208,7 +210,7 @@ impl Partition {
     fn copy_given(
         &self,
         log: &LogShared,
-        given: Given<'_>,
+        given: SourceRange<'_>,
         origin: AppendOrigin,
         durability: Durability,
     ) -> Result<AppendInfo> {
@@ -229,7 +231,7 @@ impl Partition {
     }
 
     /// Checks each batch as any append is checked, and collects what the log must know before it gives room.
-    fn survey(&self, window: &mut Window<'_>, origin: AppendOrigin) -> Result<CopyOrder> {
+    fn survey(&self, window: &mut Window<'_>, origin: AppendOrigin) -> Result<CopyRequest> {
         let log = self.log()?;
         let config = log.config.load();
         let (asked, batch_bytes_max) = (self.asked_of(&config), config.batch_bytes_max as usize);
@@ -256,7 +258,7 @@ impl Partition {
             }
         }
         let bytes = u32::try_from(at).expect("a segment is under 2 GiB");
-        Ok(CopyOrder { batches, bytes, origin })
+        Ok(CopyRequest { batches, bytes, origin })
     }
 
     /// Copies batches that one segment takes, from `at` of the source on.
@@ -265,13 +267,13 @@ impl Partition {
         log: &LogShared,
         window: &mut Window<'_>,
         at: u64,
-        order: CopyOrder,
+        order: CopyRequest,
     ) -> Result<Written> {
         let order = Arc::new(order);
         for _ in 0..TRIES {
             let room = match self.begin(&order)? {
-                Begun::Duplicate(written) => return Ok(written),
-                Begun::Room(room) => room,
+                CopyAdmission::Duplicate(written) => return Ok(written),
+                CopyAdmission::Room(room) => room,
             };
             let gate = Some(Arc::clone(&room.gate));
             let mut unfinished = Unfinished { partition: self, gate };
@@ -290,10 +292,10 @@ impl Partition {
     }
 
     /// Has the log give room; waits while it has another copy, or its shard too much unsynced.
-    fn begin(&self, order: &Arc<CopyOrder>) -> Result<Begun> {
+    fn begin(&self, order: &Arc<CopyRequest>) -> Result<CopyAdmission> {
         let mut looks = 0;
         loop {
-            if self.inner.shard.is_behind() && looks < BEHIND_LOOKS {
+            if self.inner.shard.is_behind() && looks < SYNC_LAG_POLLS_MAX {
                 looks += 1;
             } else {
                 let order = Arc::clone(order);
@@ -304,8 +306,8 @@ impl Partition {
                     (_, begun) => return begun,
                 }
             }
-            if !self.inner.shard.drive(LOOK) {
-                std::thread::sleep(LOOK);
+            if !self.inner.shard.drive(POLL_INTERVAL) {
+                std::thread::sleep(POLL_INTERVAL);
             }
         }
     }
@@ -316,8 +318,8 @@ impl Partition {
         &self,
         window: &mut Window<'_>,
         from: u64,
-        order: &CopyOrder,
-        room: &Room,
+        order: &CopyRequest,
+        room: &Reservation,
     ) -> Result<()> {
         let source_of = |position: u32| from + u64::from(position - room.position);
         let (mut headers, mut incoming) = (&room.batches[..], &order.batches[..]);
@@ -367,7 +369,7 @@ fn read_error(error: io::Error) -> Error {
 
 /// Reads parts of a source, and keeps the last one.
 struct Window<'a> {
-    given: Given<'a>,
+    given: SourceRange<'a>,
     buffer: Vec<u8>,
     /// The buffer begins at this byte of the source.
     start: u64,
@@ -411,7 +413,7 @@ impl Window<'_> {
 fn check_one(
     bytes: &[u8],
     origin: AppendOrigin,
-    asked: &Asked,
+    asked: &ValidationRules,
 ) -> std::result::Result<Incoming, BatchFault> {
     let batch = match planted(Bug::CopyInUnchecked) {
         true => Batch::trusted(bytes)?,

@@ -13,16 +13,16 @@
 #![forbid(unsafe_code)]
 
 use super::{Partition, PartitionStat, closed};
-use crate::compaction::{Latch, Owner, will_be_due};
+use crate::compaction::{CompactionTarget, StatusCell, will_be_due};
 use crate::config::PartitionSettings;
 use crate::error::Result;
-use crate::log::{Epochs, Kept, Log, LogShared, SwapOrder, SwapState};
+use crate::log::{Epochs, Log, LogShared, ParkedState, SwapRequest, SwapState};
 use crate::memory::{self, EngineMemory};
 use crate::offset::Offset;
 use crate::planted::{Bug, planted};
 use crate::producers::ProducerState;
 use crate::recovery::Checkpoints;
-use crate::shard::{Asker, Message, Rest, pending};
+use crate::shard::{Message, ParkProgress, WaitMode, pending};
 use crate::snapshot::LogBounds;
 use crate::sync::{Mutex, MutexGuard};
 use crate::topic::TopicPartition;
@@ -58,7 +58,7 @@ pub(crate) struct Dormant {
     /// Base offset of its first segment.
     first: i64,
     /// Where it begins in a remote store.
-    stated_start: Option<i64>,
+    remote_start: Option<i64>,
     /// Compacted below.
     cleaned: Option<i64>,
     /// Appends of older leaders are fenced.
@@ -66,15 +66,15 @@ pub(crate) struct Dormant {
     pub(super) latest_epoch: Option<i32>,
     /// The highest log end that a truncation has cut away.
     pub(crate) cut_from: i64,
-    pub(crate) kept: Kept,
+    pub(crate) kept: ParkedState,
 }
 
 impl Dormant {
-    fn new(log: &LogShared, kept: Kept) -> Dormant {
+    fn new(log: &LogShared, kept: ParkedState) -> Dormant {
         Dormant {
             stat: PartitionStat { index_memory_bytes: 0, ..PartitionStat::of(log) },
             first: log.segments.load().first().map_or(0, |segment| segment.base_offset()),
-            stated_start: log.stated_start.get(),
+            remote_start: log.remote_start.get(),
             cleaned: log.cleaned.offset(),
             leader_epoch: log.leader_epoch.get(),
             latest_epoch: log.epochs.load().latest(),
@@ -90,7 +90,7 @@ impl Dormant {
         Checkpoints {
             recovery_point: self.stat.log_end_offset.0,
             high_watermark: self.stat.high_watermark.0,
-            log_start: Some(start).filter(|start| *start > first).or(self.stated_start),
+            log_start: Some(start).filter(|start| *start > first).or(self.remote_start),
             cleaned: self.cleaned,
             first_segment: Some(self.first),
             is_known: true,
@@ -115,10 +115,10 @@ impl Dormant {
 }
 
 /// Where the log of a partition is.
-pub(super) struct Place {
+pub(super) struct LogCell {
     /// `None` while it is closed, and before.
     log: ArcSwapOption<LogShared>,
-    state: Mutex<State>,
+    state: Mutex<LogState>,
     /// Held while it is closed or opened.
     changing: Mutex<()>,
     /// Since the last look of [`Partition::idle_for`].
@@ -126,17 +126,17 @@ pub(super) struct Place {
     idle_since_ms: AtomicU64,
 }
 
-enum State {
+enum LogState {
     Open,
     Closing(Arc<LogShared>),
     Dormant(Box<Dormant>),
 }
 
-impl Place {
-    pub(super) fn new(log: Arc<LogShared>) -> Place {
-        Place {
+impl LogCell {
+    pub(super) fn new(log: Arc<LogShared>) -> LogCell {
+        LogCell {
             log: ArcSwapOption::from(Some(log)),
-            state: Mutex::new(State::Open),
+            state: Mutex::new(LogState::Open),
             changing: Mutex::default(),
             used: AtomicBool::new(true),
             idle_since_ms: AtomicU64::new(0),
@@ -162,26 +162,26 @@ impl Place {
     /// Nobody finds the log from here on.
     fn close(&self) -> Option<Arc<LogShared>> {
         let log = self.log.load_full()?;
-        *self.state.lock() = State::Closing(log);
+        *self.state.lock() = LogState::Closing(log);
         self.log.swap(None)
     }
 
     /// It can be found again.
     fn open(&self, log: &Arc<LogShared>) {
         let mut state = self.state.lock();
-        if let State::Dormant(dormant) = &*state {
+        if let LogState::Dormant(dormant) = &*state {
             // The host may have moved them while it was being opened.
             log.leader_epoch.raise(dormant.leader_epoch);
             log.set_high_watermark(dormant.stat.high_watermark.0);
         }
         self.log.store(Some(Arc::clone(log)));
-        *state = State::Open;
+        *state = LogState::Open;
     }
 
-    fn let_go(&self, log: &LogShared, kept: Kept) {
+    fn let_go(&self, log: &LogShared, kept: ParkedState) {
         // Under the lock: who moves an offset while it is closing does so under it too.
         let mut state = self.state.lock();
-        *state = State::Dormant(Box::new(Dormant::new(log, kept)));
+        *state = LogState::Dormant(Box::new(Dormant::new(log, kept)));
     }
 }
 
@@ -213,13 +213,13 @@ impl Partition {
     }
 
     /// The log with its partition, if it is open.
-    pub(crate) fn held_if_awake(&self) -> Option<Held> {
+    pub(crate) fn held_if_awake(&self) -> Option<OpenGuard> {
         let log = self.inner.place.log.load_full()?;
-        Some(Held { partition: self.clone(), log })
+        Some(OpenGuard { partition: self.clone(), log })
     }
 
-    pub(super) fn held(&self) -> Result<Held> {
-        Ok(Held { log: self.log()?, partition: self.clone() })
+    pub(super) fn held(&self) -> Result<OpenGuard> {
+        Ok(OpenGuard { log: self.log()?, partition: self.clone() })
     }
 
     /// False while the partition is parked.
@@ -228,7 +228,7 @@ impl Partition {
     }
 
     /// Looks at the log, or at what is known of it while it is closed. Opens nothing.
-    pub(crate) fn look<T>(
+    pub(crate) fn peek<T>(
         &self,
         open: impl Fn(&LogShared) -> T,
         dormant: impl Fn(&mut Dormant) -> T,
@@ -238,29 +238,29 @@ impl Partition {
                 return open(log);
             }
             match &mut *self.inner.place.state.lock() {
-                State::Closing(log) => return open(log),
-                State::Dormant(known) => return dormant(known),
+                LogState::Closing(log) => return open(log),
+                LogState::Dormant(known) => return dormant(known),
                 // It was opened in between.
-                State::Open => {}
+                LogState::Open => {}
             }
         }
     }
 
     /// Looks at the leader epochs and the log end. While the log is closed they are read from their file.
-    pub(super) fn look_at_epochs<T>(&self, look: impl Fn(&Epochs, i64) -> T) -> T {
-        let open = |log: &LogShared| Ok(look(&log.epochs.load(), log.offsets.log_end()));
+    pub(super) fn with_epochs<T>(&self, visit: impl Fn(&Epochs, i64) -> T) -> T {
+        let open = |log: &LogShared| Ok(visit(&log.epochs.load(), log.offsets.log_end()));
         let range = |d: &mut Dormant| {
             let start = d.stat.log_start_offset.0;
-            Err((d.stated_start.map_or(start, |stated| stated.min(start)), d.stat.log_end_offset.0))
+            Err((d.remote_start.map_or(start, |stated| stated.min(start)), d.stat.log_end_offset.0))
         };
-        self.look(open, range).unwrap_or_else(|(start, end)| {
+        self.peek(open, range).unwrap_or_else(|(start, end)| {
             let stored = self.reopener().and_then(|engine| engine.stored_epochs(self.name()));
             let stored = stored.unwrap_or_else(|error| {
                 tracing::error!(partition = %self.name(), %error, "leader epochs cannot be read");
                 Vec::new()
             });
             // They may begin at the log end, as while it was open.
-            look(&Epochs::new(stored, start, end + 1), end)
+            visit(&Epochs::new(stored, start, end + 1), end)
         })
     }
 
@@ -271,7 +271,7 @@ impl Partition {
             let (last_stable, offsets) = (log.offsets.last_stable(), log.offsets.snapshot());
             (!log.has_failed.load(Ordering::Acquire)).then_some(LogBounds {
                 topic_id,
-                stated_start: log.stated_start.get(),
+                remote_start: log.remote_start.get(),
                 log_start: offsets.log_start,
                 last_stable,
                 high_watermark: offsets.high_watermark,
@@ -279,10 +279,10 @@ impl Partition {
                 end_at_open,
             })
         };
-        let dormant = |Dormant { stat, stated_start, .. }: &mut Dormant| {
+        let dormant = |Dormant { stat, remote_start, .. }: &mut Dormant| {
             Some(LogBounds {
                 topic_id,
-                stated_start: *stated_start,
+                remote_start: *remote_start,
                 log_start: stat.log_start_offset.0,
                 last_stable: stat.last_stable_offset.0,
                 high_watermark: stat.high_watermark.0,
@@ -290,12 +290,12 @@ impl Partition {
                 end_at_open,
             })
         };
-        self.look(open, dormant)
+        self.peek(open, dormant)
     }
 
     /// What the checkpoint files are to say now.
     pub(crate) fn checkpoints(&self) -> Checkpoints {
-        self.look(Checkpoints::of, |dormant| dormant.checkpoints())
+        self.peek(Checkpoints::of, |dormant| dormant.checkpoints())
     }
 
     /// How long nobody has used it, as far as calls of this one tell. `now` is on the monotonic clock.
@@ -323,10 +323,10 @@ impl Partition {
         }
         match self.ask_aside(Message::Rest)? {
             // Only what is synced is compacted, and more of it may be by now.
-            Rest::Done if awaits_cleaner() => return Ok(Parked::No),
-            Rest::Done => {}
-            Rest::Syncs => return Ok(Parked::Waits),
-            Rest::Busy => return Ok(Parked::No),
+            ParkProgress::Done if awaits_cleaner() => return Ok(Parked::No),
+            ParkProgress::Done => {}
+            ParkProgress::Syncs => return Ok(Parked::Waits),
+            ParkProgress::Busy => return Ok(Parked::No),
         }
         drop(log);
         let _changing = place.changing();
@@ -380,11 +380,17 @@ impl Partition {
         }
         self.check_open()?;
         let dormant = match &*place.state.lock() {
-            State::Dormant(dormant) => Dormant::clone(dormant),
-            State::Open | State::Closing(_) => unreachable!("both are left under the same lock"),
+            LogState::Dormant(dormant) => Dormant::clone(dormant),
+            LogState::Open | LogState::Closing(_) => {
+                unreachable!("both are left under the same lock")
+            }
         };
         let (log, writer) = self.reopener()?.reopen(self.name(), &dormant)?;
-        if !self.inner.shard.send_in_order(Asker::GoesOn, Message::Adopt(self.inner.slot, writer)) {
+        if !self
+            .inner
+            .shard
+            .send_in_order(WaitMode::GoesOn, Message::Adopt(self.inner.slot, writer))
+        {
             return Err(self.busy());
         }
         place.open(&log);
@@ -404,23 +410,23 @@ impl Partition {
             memory.partitions += handle;
             log.count_memory(memory);
         } else {
-            memory.registry += handle + self.look(|_| 0, |dormant| dormant.memory_bytes());
+            memory.registry += handle + self.peek(|_| 0, |dormant| dormant.memory_bytes());
         }
     }
 }
 
 /// A partition whose log stays open as long as this is kept: for work that takes a while.
-pub(crate) struct Held {
+pub(crate) struct OpenGuard {
     partition: Partition,
     log: Arc<LogShared>,
 }
 
-impl Owner for Held {
+impl CompactionTarget for OpenGuard {
     fn shared(&self) -> &Arc<LogShared> {
         &self.log
     }
 
-    fn order(&self, order: SwapOrder) -> Result<SwapState> {
+    fn order(&self, order: SwapRequest) -> Result<SwapState> {
         self.partition.ask_aside(|slot, promise| Message::Swap(slot, order, promise))
     }
 
@@ -432,7 +438,7 @@ impl Owner for Held {
         self.partition.ask_aside(Message::SyncSealed).map(drop)
     }
 
-    fn latch(&self) -> &Latch {
+    fn latch(&self) -> &StatusCell {
         &self.partition.inner.compaction
     }
 }

@@ -7,7 +7,7 @@ use crate::error::Result;
 use crate::format::{
     BatchBuilder, BatchHeader, BuiltBatch, Codec, HEADER_BYTES, NewRecord, TimestampType,
 };
-use crate::log::{FetchOptions, Isolation, Quick, Written};
+use crate::log::{FastBatch, FetchOptions, Isolation, Written};
 use crate::offset::Offset;
 use crate::shard::{AppendInfo, Durability, Pending};
 use std::cell::{Cell, LazyCell};
@@ -63,7 +63,7 @@ impl Partition {
         }
         self.inner.place.touch();
         let epoch = options.leader_epoch.map(|epoch| epoch.0);
-        self.inner.shard.append_quick(self.inner.slot, Quick::Built(batch), epoch)
+        self.inner.shard.append_fast(self.inner.slot, FastBatch::Built(batch), epoch)
     }
 
     /// Starts [`Partition::append_records`]; the receipt comes through the [`Pending`], which can also be awaited.

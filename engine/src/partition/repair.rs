@@ -35,7 +35,7 @@ impl Partition {
     #[must_use]
     pub fn first_damage(&self) -> Option<DamagedRange> {
         // While there is any it is not parked.
-        self.look(|log| first_damage(log).map(|(_, damage)| damage), |_| None)
+        self.peek(|log| first_damage(log).map(|(_, damage)| damage), |_| None)
     }
 
     /// Truncates the log to the base of the first damaged segment, so that a follower can copy it again from there. Nothing is

@@ -9,9 +9,9 @@ use crate::error::{Error, Result};
 use crate::log::{Log, LogShared};
 use crate::offset::Offset;
 use crate::planted::{Bug, planted};
-use crate::retention::apply::{self, Gone};
+use crate::retention::apply::{self, DeletedSegment};
 use crate::retention::policy::Limits;
-use crate::retention::{Explanation, Pin, PinId, Place, explain};
+use crate::retention::{Explanation, Pin, PinId, TopicIdPartition, explain};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ impl Partition {
 
     fn settings_now(&self) -> PartitionSettings {
         let open = |log: &LogShared| PartitionSettings::clone(&log.config.load());
-        self.look(open, |_| self.stored_config())
+        self.peek(open, |_| self.stored_config())
     }
 
     /// The settings that are stored for this partition, its topic's included, by name.
@@ -49,8 +49,13 @@ impl Partition {
     /// [`Error::Closed`]; then nothing has changed.
     pub fn configure(&self, change: &SettingsChange) -> Result<()> {
         self.check_open()?;
-        let number = Some(self.name().partition());
-        self.terms().settings.change(self.name().topic(), self.topic_id(), number, change)?;
+        let partition_index = Some(self.name().partition());
+        self.terms().settings.change(
+            self.name().topic(),
+            self.topic_id(),
+            partition_index,
+            change,
+        )?;
         self.take_settings();
         Ok(())
     }
@@ -63,7 +68,7 @@ impl Partition {
     /// Takes over what is stored now.
     pub(crate) fn take_settings(&self) {
         // One that is parked takes them when it is opened.
-        self.look(|log| log.config.store(Arc::new(self.stored_config())), |_| ());
+        self.peek(|log| log.config.store(Arc::new(self.stored_config())), |_| ());
     }
 
     /// Keeps the records from `offset` on from being deleted by any limit, until the pin is released
@@ -197,7 +202,7 @@ impl Partition {
         let (terms, name, topic_id) =
             (Arc::clone(self.terms()), self.name().clone(), self.topic_id());
         let delete = move |log: &mut Log| {
-            let place = Place { name: &name, topic_id };
+            let place = TopicIdPartition { name: &name, topic_id };
             let pins = terms.pins.list(place, terms.clock.now_ms());
             let pin = pins.into_iter().min_by_key(|pin| pin.offset).filter(|_| !over_pins);
             match pin.filter(|pin| pin.offset < before && log.shared.offsets.log_start() < before.0)
@@ -217,22 +222,26 @@ impl Partition {
     }
 
     /// Deletes what the partition's own limits want gone.
-    pub(crate) fn retain(&self) -> Result<Vec<Gone>> {
+    pub(crate) fn retain(&self) -> Result<Vec<DeletedSegment>> {
         self.retain_by(|log| Limits::of(&log.shared.config.load().to_config()), |_| {})
     }
 
     /// Deletes what its limits of size want gone, and has the space free soon.
-    pub(crate) fn keep_size(&self) -> Result<Vec<Gone>> {
+    pub(crate) fn keep_size(&self) -> Result<Vec<DeletedSegment>> {
         let limits = |log: &Log| Limits::of(&log.shared.config.load().to_config()).of_size();
         self.retain_by(limits, Log::hurry_retired)
     }
 
-    fn retain_by(&self, limits: fn(&Log) -> Limits, then: fn(&mut Log)) -> Result<Vec<Gone>> {
+    fn retain_by(
+        &self,
+        limits: fn(&Log) -> Limits,
+        then: fn(&mut Log),
+    ) -> Result<Vec<DeletedSegment>> {
         let (terms, name, topic_id) =
             (Arc::clone(self.terms()), self.name().clone(), self.topic_id());
         let gone = self.on_log_aside(move |log| {
             let now_ms = terms.clock.now_ms();
-            let pinned = terms.pins.floor(Place { name: &name, topic_id }, now_ms);
+            let pinned = terms.pins.floor(TopicIdPartition { name: &name, topic_id }, now_ms);
             let gone = apply::retain(log, limits(log), pinned, now_ms)?;
             then(log);
             Ok(gone)
@@ -242,12 +251,16 @@ impl Partition {
     }
 
     /// Deletes the first segment, for the limit of the whole directory, if it is still `base_offset`.
-    pub(crate) fn delete_first(&self, base_offset: i64, over: u64) -> Result<Option<Gone>> {
+    pub(crate) fn delete_first(
+        &self,
+        base_offset: i64,
+        over: u64,
+    ) -> Result<Option<DeletedSegment>> {
         let (terms, name, topic_id) =
             (Arc::clone(self.terms()), self.name().clone(), self.topic_id());
         let gone = self.on_log_aside(move |log| {
             let now_ms = terms.clock.now_ms();
-            let pinned = terms.pins.floor(Place { name: &name, topic_id }, now_ms);
+            let pinned = terms.pins.floor(TopicIdPartition { name: &name, topic_id }, now_ms);
             let gone = apply::delete_first(log, base_offset, over, pinned, now_ms)?;
             log.hurry_retired();
             Ok(gone)
@@ -256,8 +269,8 @@ impl Partition {
         Ok(gone)
     }
 
-    fn place(&self) -> Place<'_> {
-        Place { name: self.name(), topic_id: self.topic_id() }
+    fn place(&self) -> TopicIdPartition<'_> {
+        TopicIdPartition { name: self.name(), topic_id: self.topic_id() }
     }
 }
 

@@ -6,7 +6,7 @@ use super::{AppendOptions, Partition, ToAppend, leader};
 use crate::error::Result;
 use crate::log::{AppendOrigin, AppendRequest, LogShared};
 use crate::producers::TransactionMarker;
-use crate::shard::{AppendReply, Asker, CompletionSink, Durability, Reply};
+use crate::shard::{AppendReply, CompletionSink, Durability, Reply, WaitMode};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ impl Partition {
         token: u64,
     ) -> Result<()> {
         let reply = Reply::queue(self.inner.shard.engine, Arc::clone(queue), token);
-        self.enqueue(bytes, origin, durability, reply, Asker::of_thread())
+        self.enqueue(bytes, origin, durability, reply, WaitMode::of_thread())
             .map_err(|reply| self.refused(reply))
     }
 }

@@ -4,8 +4,8 @@
 
 use super::Partition;
 use crate::error::{Error, Result};
-use crate::shard::{Asker, ChangeRequest, Durability, Pending, pending};
-use crate::state::{Change, KEY_BYTES_MAX, RECORD_BODY_MAX, Scope, VALUE_BYTES_MAX, What};
+use crate::kv::{Change, ChangeKind, KEY_BYTES_MAX, RECORD_BODY_MAX, Scope, VALUE_BYTES_MAX};
+use crate::shard::{ChangeRequest, Durability, Pending, WaitMode, pending};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -55,7 +55,7 @@ impl Partition {
         durability: Durability,
     ) -> Result<()> {
         self.check_may_wait()?;
-        let pending = self.start_change(changes, durability, Asker::Waits)?;
+        let pending = self.start_change(changes, durability, WaitMode::Waits)?;
         self.inner.shard.wait(pending)
     }
 
@@ -70,14 +70,14 @@ impl Partition {
         changes: impl IntoIterator<Item = (Bytes, Option<Bytes>)>,
         durability: Durability,
     ) -> Result<Pending<()>> {
-        self.start_change(changes, durability, Asker::of_thread())
+        self.start_change(changes, durability, WaitMode::of_thread())
     }
 
     fn start_change(
         &self,
         changes: impl IntoIterator<Item = (Bytes, Option<Bytes>)>,
         durability: Durability,
-        asker: Asker,
+        wait_mode: WaitMode,
     ) -> Result<Pending<()>> {
         let _log = self.log()?;
         let scope = self.scope();
@@ -94,8 +94,8 @@ impl Partition {
             }
             bytes += CHANGE_BYTES + length;
             let what = match value {
-                Some(value) => What::Put { key, value },
-                None => What::Remove { key },
+                Some(value) => ChangeKind::Put { key, value },
+                None => ChangeKind::Remove { key },
             };
             checked.push(Change { scope: scope.clone(), what });
         }
@@ -105,7 +105,7 @@ impl Partition {
         let (promise, pending) = pending(self.inner.shard.engine);
         let bytes = bytes as u64;
         let request = ChangeRequest { changes: checked, durability, bytes, promise };
-        match self.inner.shard.send_change(Some(self.inner.slot), request, asker) {
+        match self.inner.shard.send_change(Some(self.inner.slot), request, wait_mode) {
             true => Ok(pending),
             false => Err(self.busy()),
         }

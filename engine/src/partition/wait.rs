@@ -34,25 +34,25 @@ pub struct Reached {
 }
 
 /// Who is told.
-enum Asker {
+enum WaitKind {
     /// Of [`crate::Engine::wait_for`].
     Timed(Promise<Reached>),
     /// Of [`Partition::watch`].
     Untimed(Promise<Offset>),
 }
 
-impl Asker {
+impl WaitKind {
     fn is_wanted(&self) -> bool {
         match self {
-            Asker::Timed(promise) => promise.is_wanted(),
-            Asker::Untimed(promise) => promise.is_wanted(),
+            WaitKind::Timed(promise) => promise.is_wanted(),
+            WaitKind::Untimed(promise) => promise.is_wanted(),
         }
     }
 
     fn answer(self, answer: Result<Reached>) {
         match self {
-            Asker::Timed(promise) => promise.answer(answer),
-            Asker::Untimed(promise) => promise.answer(answer.map(|reached| reached.offset)),
+            WaitKind::Timed(promise) => promise.answer(answer),
+            WaitKind::Untimed(promise) => promise.answer(answer.map(|reached| reached.offset)),
         }
     }
 }
@@ -63,7 +63,7 @@ pub(crate) struct Wait {
     log: ArcSwapOption<LogShared>,
     measure: Measure,
     target: i64,
-    asker: Mutex<Option<Asker>>,
+    kind: Mutex<Option<WaitKind>>,
 }
 
 impl Partition {
@@ -79,7 +79,7 @@ impl Partition {
             Mark::Durable => Watched::Durable,
         };
         let (promise, answer) = pending(self.inner.shard.engine);
-        self.begin_wait(watched, offset, Asker::Untimed(promise))?;
+        self.begin_wait(watched, offset, WaitKind::Untimed(promise))?;
         Ok(answer)
     }
 
@@ -90,10 +90,10 @@ impl Partition {
         target: Offset,
     ) -> Result<(Arc<Wait>, Pending<Reached>)> {
         let (promise, answer) = pending(self.inner.shard.engine);
-        Ok((self.begin_wait(watched, target, Asker::Timed(promise))?, answer))
+        Ok((self.begin_wait(watched, target, WaitKind::Timed(promise))?, answer))
     }
 
-    fn begin_wait(&self, watched: Watched, target: Offset, asker: Asker) -> Result<Arc<Wait>> {
+    fn begin_wait(&self, watched: Watched, target: Offset, kind: WaitKind) -> Result<Arc<Wait>> {
         let log = self.log()?;
         let measure = match watched {
             Watched::LogEnd => Measure::LogEnd,
@@ -101,16 +101,16 @@ impl Partition {
             Watched::HighWatermark => Measure::HighWatermark,
             Watched::LastStable => Measure::LastStable,
         };
-        let (log, asker) = (ArcSwapOption::from(Some(log)), Mutex::new(Some(asker)));
-        let wait = Arc::new(Wait { log, measure, target: target.0, asker });
-        Arc::clone(&wait).look();
+        let (log, kind) = (ArcSwapOption::from(Some(log)), Mutex::new(Some(kind)));
+        let wait = Arc::new(Wait { log, measure, target: target.0, kind });
+        Arc::clone(&wait).try_complete();
         Ok(wait)
     }
 }
 
 impl Wait {
     /// Answers if it is reached, else waits on.
-    fn look(self: Arc<Self>) {
+    fn try_complete(self: Arc<Self>) {
         while let Some(log) = self.log.load_full() {
             let now = log.measure(self.measure);
             if now >= self.target {
@@ -134,7 +134,7 @@ impl Wait {
 
     /// True when nobody waits for it any more. Then it lets go of the log, which may be parked.
     pub(crate) fn is_over(&self) -> bool {
-        let is_wanted = self.asker().as_ref().is_some_and(Asker::is_wanted);
+        let is_wanted = self.kind().as_ref().is_some_and(WaitKind::is_wanted);
         if !is_wanted {
             self.log.store(None);
         }
@@ -144,20 +144,20 @@ impl Wait {
     pub(crate) fn answer(&self, answer: Result<Reached>) {
         self.log.store(None);
         // Not under the lock: whoever is told may ask whether it is over.
-        let asker = self.asker().take();
-        if let Some(asker) = asker {
-            asker.answer(answer);
+        let kind = self.kind().take();
+        if let Some(kind) = kind {
+            kind.answer(answer);
         }
     }
 
-    fn asker(&self) -> MutexGuard<'_, Option<Asker>> {
-        self.asker.lock()
+    fn kind(&self) -> MutexGuard<'_, Option<WaitKind>> {
+        self.kind.lock()
     }
 }
 
 impl Watcher for Wait {
     fn on_reached(self: Arc<Self>, _token: u64) {
-        self.look();
+        self.try_complete();
     }
 
     fn on_failed(&self, error: &Error) -> bool {

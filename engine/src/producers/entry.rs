@@ -14,16 +14,16 @@ const NO_EPOCH: i16 = -1;
 
 /// A batch that is remembered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Remembered {
+pub(crate) struct BatchMetadata {
     pub(crate) last_sequence: i32,
     pub(crate) last_offset: i64,
     pub(crate) offset_delta: i32,
     pub(crate) timestamp: i64,
 }
 
-impl Remembered {
-    fn of(header: &BatchHeader) -> Remembered {
-        Remembered {
+impl BatchMetadata {
+    fn of(header: &BatchHeader) -> BatchMetadata {
+        BatchMetadata {
             last_sequence: last_sequence(header),
             last_offset: header.last_offset(),
             offset_delta: header.last_offset_delta,
@@ -78,7 +78,7 @@ pub(crate) struct ProducerEntry {
     /// First offset of its open transaction.
     pub(crate) transaction: Option<i64>,
     /// Its last batches in this epoch, oldest first, in the first `remembered` places.
-    batches: [Remembered; REMEMBERED],
+    batches: [BatchMetadata; REMEMBERED],
     remembered: usize,
 }
 
@@ -91,7 +91,7 @@ impl ProducerEntry {
             last_timestamp: -1,
             heard_ms: -1,
             transaction: None,
-            batches: [Remembered::default(); REMEMBERED],
+            batches: [BatchMetadata::default(); REMEMBERED],
             remembered: 0,
         }
     }
@@ -106,7 +106,7 @@ impl ProducerEntry {
             ..ProducerEntry::unknown()
         };
         if state.last_offset >= 0 {
-            entry.remember(Remembered {
+            entry.remember(BatchMetadata {
                 last_sequence: state.last_sequence,
                 last_offset: state.last_offset,
                 offset_delta: state.offset_delta,
@@ -153,15 +153,15 @@ impl ProducerEntry {
         }
     }
 
-    fn remembered(&self) -> &[Remembered] {
+    fn remembered(&self) -> &[BatchMetadata] {
         self.batches.get(..self.remembered).unwrap_or_default()
     }
 
-    pub(super) fn last(&self) -> Option<&Remembered> {
+    pub(super) fn last(&self) -> Option<&BatchMetadata> {
         self.remembered().last()
     }
 
-    fn remember(&mut self, batch: Remembered) {
+    fn remember(&mut self, batch: BatchMetadata) {
         if self.remembered == REMEMBERED {
             self.batches.rotate_left(1);
             self.remembered -= 1;
@@ -180,14 +180,14 @@ impl ProducerEntry {
     }
 
     /// The remembered batch with exactly these sequences, in the same epoch.
-    pub(crate) fn duplicate_of(&self, header: &BatchHeader) -> Option<Remembered> {
+    pub(crate) fn duplicate_of(&self, header: &BatchHeader) -> Option<BatchMetadata> {
         if header.base_sequence < 0 {
             // A coordinator's: each is as new as any other.
             return None;
         }
         let (first, last) = (header.base_sequence, last_sequence(header));
         let same =
-            |batch: &&Remembered| batch.first_sequence() == first && batch.last_sequence == last;
+            |batch: &&BatchMetadata| batch.first_sequence() == first && batch.last_sequence == last;
         self.remembered().iter().find(same).copied().filter(|_| self.epoch == header.producer_epoch)
     }
 
@@ -228,7 +228,7 @@ impl ProducerEntry {
     /// Takes in a batch of data. Gives the first offset of the transaction that it begins.
     pub(crate) fn add_data(&mut self, header: &BatchHeader) -> Option<i64> {
         self.enter(header.producer_epoch);
-        self.remember(Remembered::of(header));
+        self.remember(BatchMetadata::of(header));
         self.last_timestamp = header.max_timestamp;
         if self.transaction.is_some() || !header.attributes.is_transactional() {
             return None;
@@ -276,7 +276,7 @@ mod tests {
     fn only_the_last_five_batches_are_remembered() {
         let mut entry = ProducerEntry::unknown();
         for i in 0..8 {
-            entry.remember(Remembered { last_sequence: i, ..Remembered::default() });
+            entry.remember(BatchMetadata { last_sequence: i, ..BatchMetadata::default() });
         }
         let sequences: Vec<i32> = entry.remembered().iter().map(|b| b.last_sequence).collect();
         assert_eq!(sequences, [3, 4, 5, 6, 7]);

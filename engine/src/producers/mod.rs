@@ -17,7 +17,7 @@
 //! | `marker.rs` | commit and abort markers |
 //!
 //! Nothing here knows files or threads. What the log does with it is in `log/producers.rs`, how it is
-//! built anew in `log/rebuild.rs`.
+//! built anew in `log/producer_recovery.rs`.
 
 #![forbid(unsafe_code)]
 

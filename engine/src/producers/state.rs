@@ -6,7 +6,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::entry::{ProducerEntry, Remembered};
+use super::entry::{BatchMetadata, ProducerEntry};
 use super::marker::{EndMarker, TransactionOutcome};
 use super::snapshot::ProducerState;
 use crate::error::ProducerFault;
@@ -144,7 +144,7 @@ impl Producers {
     }
 
     /// The batch that this one repeats, if it is one that is remembered.
-    pub(crate) fn duplicate_of(&self, header: &BatchHeader) -> Option<Remembered> {
+    pub(crate) fn duplicate_of(&self, header: &BatchHeader) -> Option<BatchMetadata> {
         self.entry(header.producer_id)?.duplicate_of(header)
     }
 

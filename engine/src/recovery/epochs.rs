@@ -12,7 +12,7 @@ use crate::segment::{Headers, Segment};
 use std::sync::Arc;
 
 /// What is known of the leader epochs.
-pub(super) struct Found {
+pub(super) struct RecoveredEpochs {
     pub(super) epochs: Epochs,
     /// Their file may say something else than they do.
     pub(super) in_doubt: bool,
@@ -26,7 +26,7 @@ pub(super) fn read(
     segments: &SegmentList,
     (log_start, log_end): (i64, i64),
     report: &mut RecoveryReport,
-) -> Result<Found> {
+) -> Result<RecoveredEpochs> {
     let (mut stored, mut lost) = (Vec::new(), None);
     match checkpoint::read_epochs(disk, &opening.dir) {
         Ok(read) => stored = read,
@@ -42,7 +42,7 @@ pub(super) fn read(
         report.indexes_rebuilt.push((path, format!("{reason}; read from the log instead")));
         // If that fails, of a full disk perhaps, the close or the next epoch does it.
         let in_doubt = checkpoint::write_epochs(disk, &opening.dir, epochs.entries()).is_err();
-        return Ok(Found { epochs, in_doubt });
+        return Ok(RecoveredEpochs { epochs, in_doubt });
     }
     // Or who emptied the file died before the disk had that, and older epochs may come back.
     let in_doubt = stored.is_empty() && !opening.mode.is_closed() && opening.hosted.is_none();
@@ -56,7 +56,7 @@ pub(super) fn read(
         // An epoch past the end must not be found again when the log has grown past its start.
         checkpoint::write_epochs(disk, &opening.dir, epochs.entries())?;
     }
-    Ok(Found { epochs, in_doubt })
+    Ok(RecoveredEpochs { epochs, in_doubt })
 }
 
 /// The leader epoch of a log that has had one only, and where it begins: it is not written down before a

@@ -11,13 +11,12 @@
 //!    headers (`headers`). Otherwise every segment from the recovery point on is walked, batch by batch.
 //! 5. Below the *mark*, the greater of recovery point and journal, a bad batch is damage and
 //!    nothing is cut; past it the log ends there.
-//! 6. Leader epochs are cut to the log; producers are loaded (`log/rebuild.rs`).
+//! 6. Leader epochs are cut to the log; producers are loaded (`log/producer_recovery.rs`).
 //!
 //! A view opens a log in the same way, on a disk that keeps the changes in memory (`view/overlay.rs`).
 
 #![forbid(unsafe_code)]
 
-mod cuts;
 mod epochs;
 mod headers;
 mod leftovers;
@@ -27,6 +26,7 @@ mod segments;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod truncation;
 mod walk;
 
 use crate::checkpoint;
@@ -38,7 +38,7 @@ use crate::io::{Clock, Disk};
 use crate::journal::ReplayedLog;
 use crate::log::{
     ActiveSegment, AtomicI32Max, CleanedMark, CutPoint, Epochs, KnownHeaders, Log, LogShared,
-    Offsets, SegmentList, StatedStart, Trust, Watchers, create_first,
+    Offsets, RemoteStart, SegmentList, SnapshotTrust, Watchers, create_first,
 };
 use crate::offset::Offset;
 use crate::segment::{DamagedRange, MappedEnd, OpenFiles, names};
@@ -102,7 +102,7 @@ impl Checkpoints {
             high_watermark: log.offsets.high_watermark(),
             // Kafka notes a log start only where the first segment's name does not say it already, or where the
             // log begins in a remote store.
-            log_start: Some(log_start).filter(|start| *start > first).or(log.stated_start.get()),
+            log_start: Some(log_start).filter(|start| *start > first).or(log.remote_start.get()),
             cleaned: log.cleaned.offset(),
             first_segment: Some(first),
             is_known: true,
@@ -219,7 +219,7 @@ pub(crate) struct Opened {
 /// Opens a partition.
 pub(crate) fn open_partition(opening: Opening<'_>) -> Result<Opened> {
     let disk = Arc::clone(opening.open_files.disk());
-    let cut = cuts::finish(&opening, disk.as_ref())?;
+    let cut = truncation::finish(&opening, disk.as_ref())?;
     let replayed = cut.zip(opening.replayed).map(|(cut, found)| cut.replayed(found));
     let mut checkpoints = cut.map_or(opening.checkpoints, |c| c.checkpoints(opening.checkpoints));
     let synced = opening.hosted.unwrap_or(i64::MAX);
@@ -235,7 +235,7 @@ pub(crate) fn open_partition(opening: Opening<'_>) -> Result<Opened> {
     let (list, mut active) = with_active(loaded, &opening, disk.as_ref(), &mut report)?;
     sync_after_cut(&list, &opening, disk.as_ref())?;
     shared.offsets = offsets_of(&list, &opening, left_alone.is_some());
-    tell_what_copy_lacks(&opening, shared.offsets.log_end());
+    report_copy_gaps(&opening, shared.offsets.log_end());
     let epochs_in_doubt = take_epochs(&mut shared, &list, &opening, disk.as_ref(), &mut report)?;
     shared.segments = ArcSwap::from_pointee(list);
     report.damaged.extend(shared.damaged_ranges());
@@ -254,7 +254,7 @@ pub(crate) fn open_partition(opening: Opening<'_>) -> Result<Opened> {
 }
 
 /// Says which records the original of a copied directory had, and the copy has not.
-fn tell_what_copy_lacks(opening: &Opening<'_>, log_end: i64) {
+fn report_copy_gaps(opening: &Opening<'_>, log_end: i64) {
     let told = opening.told_end();
     if opening.is_copied && log_end < told {
         let text = format!(
@@ -392,10 +392,10 @@ fn take_epochs(
 ) -> Result<bool> {
     let offsets = shared.offsets.snapshot();
     let first = list.first().map_or(offsets.log_start, |s| s.base_offset());
-    let stated_start = StatedStart::new(opening.checkpoints.log_start, first);
-    let range = (stated_start.epochs_from(offsets.log_start), offsets.log_end);
+    let remote_start = RemoteStart::new(opening.checkpoints.log_start, first);
+    let range = (remote_start.epochs_from(offsets.log_start), offsets.log_end);
     let found = epochs::read(opening, disk, list, range, report)?;
-    shared.stated_start = stated_start;
+    shared.remote_start = remote_start;
     shared.leader_epoch = AtomicI32Max::new(found.epochs.latest().unwrap_or(0));
     shared.epochs = ArcSwap::from_pointee(found.epochs);
     Ok(found.in_doubt)
@@ -413,9 +413,9 @@ fn take_up(
         log.doubt_epochs();
     }
     let trust = match opening.mode {
-        Mode::Clean | Mode::Parked => Trust::Clean,
-        Mode::Crashed => Trust::UpToSegmentOf(opening.checkpoints.recovery_point),
-        Mode::Killed => Trust::UpToLogEnd,
+        Mode::Clean | Mode::Parked => SnapshotTrust::Clean,
+        Mode::Crashed => SnapshotTrust::UpToSegmentOf(opening.checkpoints.recovery_point),
+        Mode::Killed => SnapshotTrust::UpToLogEnd,
     };
     log.load_producers(trust, known)?;
     if !report.indexes_rebuilt.is_empty() {
@@ -451,7 +451,7 @@ fn empty_shared(opening: &Opening<'_>, disk: &dyn Disk) -> Result<LogShared> {
         is_replica: opening.is_replica,
         config: ArcSwap::from_pointee(opening.config.clone()),
         offsets: Offsets::new(0, 0, 0, 0, 0),
-        stated_start: StatedStart::new(None, 0),
+        remote_start: RemoteStart::new(None, 0),
         segments: ArcSwap::from_pointee(Vec::new().into()),
         epochs: ArcSwap::from_pointee(Epochs::default()),
         open_files: Arc::clone(&opening.open_files),
@@ -464,7 +464,7 @@ fn empty_shared(opening: &Opening<'_>, disk: &dyn Disk) -> Result<LogShared> {
         cut_from: AtomicI64::new(-1),
         cuts: AtomicU64::new(0),
         is_being_cut: AtomicBool::new(false),
-        leased: Arc::default(),
+        lease_fence: Arc::default(),
         appended: AtomicI64::new(0),
         watchers: Watchers::default(),
     })

@@ -28,18 +28,18 @@ const MAGIC_MAX: i8 = 8;
 
 /// What was found.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Met {
+pub(super) enum TailKind {
     /// A part of a batch, or zeros: an interrupted write leaves that.
     Torn,
     /// Whole records of another message format.
-    OtherFormat(Stretch),
+    OtherFormat(LegacyRange),
     /// No writer of logs leaves this, with or without a crash.
     Foreign,
 }
 
 /// Records of another message format that follow each other.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Stretch {
+pub(super) struct LegacyRange {
     /// The byte after the last of them.
     pub(super) end: u64,
     /// The offset after the last of them.
@@ -48,27 +48,32 @@ pub(super) struct Stretch {
     pub(super) magic: i8,
 }
 
-impl Stretch {
+impl LegacyRange {
     pub(super) fn fault(&self) -> BatchFault {
         BatchFault::Magic(self.magic)
     }
 }
 
 /// Looks at the bytes `[position, end)` of a segment, where a batch from `next_offset` on should begin.
-pub(super) fn look(file: &FileRef, position: u64, end: u64, next_offset: i64) -> io::Result<Met> {
+pub(super) fn classify(
+    file: &FileRef,
+    position: u64,
+    end: u64,
+    next_offset: i64,
+) -> io::Result<TailKind> {
     let mut headers = Headers::new(file, end);
     if let Some(stretch) = other_format(&mut headers, position, next_offset)? {
-        return Ok(Met::OtherFormat(stretch));
+        return Ok(TailKind::OtherFormat(stretch));
     }
     let length = usize::try_from(end - position).unwrap_or(usize::MAX).min(8);
     let Some(offset) = headers.bytes(position, length)?.first_chunk::<8>() else {
-        return Ok(Met::Torn);
+        return Ok(TailKind::Torn);
     };
     // Of an offset that lies in two sectors either may be lost: then it is lower than it was.
     let highest = next_offset.saturating_add(i32::MAX.into());
     match (0..=highest).contains(&i64::from_be_bytes(*offset)) {
-        true => Ok(Met::Torn),
-        false => Ok(Met::Foreign),
+        true => Ok(TailKind::Torn),
+        false => Ok(TailKind::Foreign),
     }
 }
 
@@ -126,7 +131,7 @@ fn other_format(
     headers: &mut Headers<'_>,
     position: u64,
     next_offset: i64,
-) -> io::Result<Option<Stretch>> {
+) -> io::Result<Option<LegacyRange>> {
     let Some(first) = prelude(headers, position)? else { return Ok(None) };
     let is_other = match first.magic {
         0 | 1 => old_checksum_holds(headers, position, &first)?,
@@ -136,7 +141,7 @@ fn other_format(
     if !is_other {
         return Ok(None);
     }
-    let mut stretch = Stretch { end: position, next_offset, magic: first.magic };
+    let mut stretch = LegacyRange { end: position, next_offset, magic: first.magic };
     while let Some(next) = prelude(headers, stretch.end)? {
         if next.magic != first.magic || next.offset < stretch.next_offset {
             break;
@@ -203,13 +208,13 @@ mod tests {
         message
     }
 
-    fn met(bytes: &[u8], next_offset: i64) -> Met {
+    fn met(bytes: &[u8], next_offset: i64) -> TailKind {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x");
         std::fs::write(&path, bytes).unwrap();
         let disk = crate::io::open(dir.path(), BackendChoice::Plain).unwrap();
         let file = disk.open(&path, OpenMode::Read).unwrap();
-        look(&file, 0, bytes.len() as u64, next_offset).unwrap()
+        classify(&file, 0, bytes.len() as u64, next_offset).unwrap()
     }
 
     #[test]
@@ -217,28 +222,28 @@ mod tests {
         for magic in [0, 1] {
             let two = [old_message(7, magic, b"one"), old_message(9, magic, b"two")].concat();
             let stretch =
-                Stretch { end: two.len() as u64, next_offset: 10, magic: magic.cast_signed() };
-            assert_eq!(met(&two, 7), Met::OtherFormat(stretch.clone()));
+                LegacyRange { end: two.len() as u64, next_offset: 10, magic: magic.cast_signed() };
+            assert_eq!(met(&two, 7), TailKind::OtherFormat(stretch.clone()));
             let torn = [&two[..], &two[..20]].concat();
-            assert_eq!(met(&torn, 7), Met::OtherFormat(stretch), "up to the last whole one");
+            assert_eq!(met(&torn, 7), TailKind::OtherFormat(stretch), "up to the last whole one");
             let mut bad = two.clone();
             bad[25] ^= 1;
-            assert_eq!(met(&bad, 7), Met::Torn, "a checksum that does not hold says nothing");
+            assert_eq!(met(&bad, 7), TailKind::Torn, "a checksum that does not hold says nothing");
         }
         let mut builder = BatchBuilder::new(Codec::None);
         builder.append(1, None, Some(b"value"), &[]).unwrap();
         let batch = builder.build().unwrap();
         for cut in [1, 7, 8, 11, 17, 60, batch.len() - 1] {
-            assert_eq!(met(&batch[..cut], 0), Met::Torn, "{cut} bytes of a batch");
+            assert_eq!(met(&batch[..cut], 0), TailKind::Torn, "{cut} bytes of a batch");
         }
         let mut magic = batch.clone();
         magic[16] = 3;
-        assert_eq!(met(&magic, 0), Met::Torn, "its checksum says that it is of format 2");
+        assert_eq!(met(&magic, 0), TailKind::Torn, "its checksum says that it is of format 2");
         magic[30] ^= 1;
-        assert!(matches!(met(&magic, 0), Met::OtherFormat(_)), "a later format");
-        assert_eq!(met(&[0; 100], 5), Met::Torn);
+        assert!(matches!(met(&magic, 0), TailKind::OtherFormat(_)), "a later format");
+        assert_eq!(met(&[0; 100], 5), TailKind::Torn);
         for foreign in [&b"{\"a\": 1}\n{\"a\": 2}\n"[..], &[0x1f, 0x8b, 8, 0, 1, 2, 3, 4, 5, 6]] {
-            assert_eq!(met(foreign, 5), Met::Foreign);
+            assert_eq!(met(foreign, 5), TailKind::Foreign);
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use super::leftovers::{cut, keep_from, leave_trace, remove};
 use super::segments::{Loaded, Next, Torn, write_indexes};
-use super::tail::{self, Met, Stretch};
+use super::tail::{self, LegacyRange, TailKind};
 use super::{Opening, RecoveryReport};
 use crate::error::{Error, Result};
 use crate::format::{BatchFault, HEADER_BYTES};
@@ -167,8 +167,8 @@ impl Walk<'_> {
                 }
             };
             let read = |e| Error::io("read", &self.path, e);
-            let met = tail::look(&self.file, found.position, bytes, before).map_err(read)?;
-            if let Met::OtherFormat(stretch) = met {
+            let met = tail::classify(&self.file, found.position, bytes, before).map_err(read)?;
+            if let TailKind::OtherFormat(stretch) = met {
                 scanner = Scanner::new(
                     Arc::clone(&self.file),
                     base,
@@ -177,14 +177,14 @@ impl Walk<'_> {
                     bytes,
                 );
                 self.other_format(found.position, before, &stretch);
-            } else if self.no_batch(found, before, met == Met::Foreign) {
+            } else if self.no_batch(found, before, met == TailKind::Foreign) {
                 return Ok(());
             }
         }
     }
 
     /// Notes records that are not read here. They are somebody's: nothing of them is cut.
-    fn other_format(&mut self, position: u64, before: i64, stretch: &Stretch) {
+    fn other_format(&mut self, position: u64, before: i64, stretch: &LegacyRange) {
         self.close_damage(before);
         self.damage(position, stretch.end, before, stretch.next_offset, stretch.fault());
         self.walked_to = stretch.next_offset;

@@ -10,15 +10,15 @@ use std::sync::Arc;
 
 /// A segment that was deleted, and why.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Gone {
+pub(crate) struct DeletedSegment {
     pub(crate) base_offset: i64,
     pub(crate) bytes: u64,
     pub(crate) reason: DeleteReason,
 }
 
-impl Gone {
-    fn new(segment: &SegmentFacts, reason: DeleteReason) -> Gone {
-        Gone { base_offset: segment.base_offset, bytes: segment.bytes, reason }
+impl DeletedSegment {
+    fn new(segment: &SegmentFacts, reason: DeleteReason) -> DeletedSegment {
+        DeletedSegment { base_offset: segment.base_offset, bytes: segment.bytes, reason }
     }
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn retain(
     limits: Limits,
     pinned: Option<i64>,
     now_ms: i64,
-) -> Result<Vec<Gone>> {
+) -> Result<Vec<DeletedSegment>> {
     let shared = Arc::clone(&log.shared);
     let segments = shared.segments.load_full();
     let known = facts::of_log(&shared, &segments, pinned, now_ms);
@@ -40,7 +40,7 @@ pub(crate) fn retain(
     if let Some((last, _)) = gone.last() {
         log.delete_below(last.end_offset)?;
     }
-    Ok(gone.iter().map(|(segment, reason)| Gone::new(segment, *reason)).collect())
+    Ok(gone.iter().map(|(segment, reason)| DeletedSegment::new(segment, *reason)).collect())
 }
 
 /// Deletes the first segment, for the limit of the whole directory, if it is still the one that was
@@ -51,7 +51,7 @@ pub(crate) fn delete_first(
     over: u64,
     pinned: Option<i64>,
     now_ms: i64,
-) -> Result<Option<Gone>> {
+) -> Result<Option<DeletedSegment>> {
     let shared = Arc::clone(&log.shared);
     let segments = shared.segments.load_full();
     let known = facts::of_log(&shared, &segments, pinned, now_ms);
@@ -67,17 +67,17 @@ pub(crate) fn delete_first(
         return Ok(None);
     };
     log.delete_below(first.end_offset)?;
-    Ok(Some(Gone::new(&first, reason)))
+    Ok(Some(DeletedSegment::new(&first, reason)))
 }
 
 /// Moves the log start for the host, and says which segments went.
-pub(crate) fn delete_records(log: &mut Log, before: i64) -> Result<(i64, Vec<Gone>)> {
+pub(crate) fn delete_records(log: &mut Log, before: i64) -> Result<(i64, Vec<DeletedSegment>)> {
     let segments = log.shared.segments.load_full();
     let start = log.delete_records(before)?;
     let left = log.shared.segments.load().first().map_or(0, |first| first.base_offset());
     let gone = segments.iter().filter(|segment| segment.base_offset() < left);
     let reason = DeleteReason::LogStart;
-    let gone = gone.map(|segment| Gone {
+    let gone = gone.map(|segment| DeletedSegment {
         base_offset: segment.base_offset(),
         bytes: segment.tail().bytes.into(),
         reason,

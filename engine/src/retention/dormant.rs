@@ -12,7 +12,7 @@ use std::path::Path;
 
 /// What the files of a partition tell.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Look {
+pub(crate) struct DormantFacts {
     /// Of all `.log` files.
     pub(crate) bytes: u64,
     pub(crate) first: SegmentFacts,
@@ -20,7 +20,7 @@ pub(crate) struct Look {
     sealed: Vec<(i64, u64)>,
 }
 
-impl Look {
+impl DormantFacts {
     /// True if so much of the log was not compacted yet that a compaction is due. `cleaned` is how far the last one came.
     #[expect(clippy::cast_precision_loss, reason = "a ratio needs no more than 53 bits")]
     pub(crate) fn is_dirty(&self, cleaned: Option<i64>, ratio_min: f64) -> bool {
@@ -35,7 +35,7 @@ impl Look {
 }
 
 /// Looks at a partition's directory; `None` if it has no segment.
-pub(crate) fn look(disk: &dyn Disk, dir: &Path) -> Result<Option<Look>> {
+pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<DormantFacts>> {
     let entries = disk.list(dir).map_err(|e| Error::io("list", dir, e))?;
     let files = entries.iter().filter(|entry| entry.kind == EntryKind::File);
     let mut bases: Vec<i64> =
@@ -60,27 +60,32 @@ pub(crate) fn look(disk: &dyn Disk, dir: &Path) -> Result<Option<Look>> {
     };
     let bytes = sizes.iter().sum();
     let sealed = bases.into_iter().zip(sizes).take_while(|(base, _)| Some(*base) != last).collect();
-    Ok(Some(Look { bytes, first, sealed }))
+    Ok(Some(DormantFacts { bytes, first, sealed }))
 }
 
 /// True if the first segment may be due.
-pub(crate) fn may_be_due(limits: &Limits, look: &Look, pinned: Option<i64>, now_ms: i64) -> bool {
-    if limits.is_none() || look.first.bytes == 0 {
+pub(crate) fn may_be_due(
+    limits: &Limits,
+    on_disk: &DormantFacts,
+    pinned: Option<i64>,
+    now_ms: i64,
+) -> bool {
+    if limits.is_none() || on_disk.first.bytes == 0 {
         return false;
     }
     // How many records there are only the log tells: it is opened to find out.
-    if limits.records.is_some() && !look.first.is_active {
+    if limits.records.is_some() && !on_disk.first.is_active {
         return true;
     }
     let limits = Limits { records: None, ..*limits };
     let log = LogFacts {
-        log_start: look.first.base_offset,
+        log_start: on_disk.first.base_offset,
         high_watermark: i64::MAX,
         log_end: i64::MAX,
-        bytes: look.bytes,
+        bytes: on_disk.bytes,
         pinned,
         now_ms,
     };
-    let reason = policy::reason(&limits, &log, &look.first, look.bytes);
-    reason.is_some_and(|reason| policy::hold(&log, &look.first, reason).is_none())
+    let reason = policy::reason(&limits, &log, &on_disk.first, on_disk.bytes);
+    reason.is_some_and(|reason| policy::hold(&log, &on_disk.first, reason).is_none())
 }

@@ -15,7 +15,7 @@
 //! | `dormant.rs` | the same for a partition that is not open |
 //! | `stat.rs` | what went, and why |
 //!
-//! `partition/retain.rs` is what a [`crate::Partition`] offers of it, `engine/sweep.rs` the round over all partitions.
+//! `partition/retain.rs` is what a [`crate::Partition`] offers of it, `engine/retention_round.rs` the round over all partitions.
 //!
 //! Deletion is Kafka's, in two steps: files get their `.deleted` names at once and are unlinked after
 //! `file_delete_delay_ms`, when no lease holds them; at once when space is short.
@@ -35,7 +35,7 @@ mod tests;
 pub(crate) use explain::explain;
 pub use explain::{Explanation, KeptBy, SegmentExplanation};
 pub use pins::{Pin, PinId};
-pub(crate) use pins::{Pins, Place};
+pub(crate) use pins::{Pins, TopicIdPartition};
 pub use policy::DeleteReason;
 pub(crate) use stat::Counters;
 pub use stat::{Deleted, RetentionStat};
@@ -49,7 +49,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// What is agreed about the records of a directory: settings, pins, and what came of them.
-pub(crate) struct Terms {
+pub(crate) struct RetentionContext {
     pub(crate) settings: Store,
     pub(crate) pins: Pins,
     pub(crate) counters: Counters,
@@ -66,12 +66,12 @@ pub(crate) fn open_terms(
     defaults: &PartitionSettings,
     clock: &Arc<dyn Clock>,
     disk: &Arc<dyn Disk>,
-) -> Result<Terms> {
+) -> Result<RetentionContext> {
     let cleaned = dir.join(checkpoint::CLEANER_OFFSETS);
     // Who opens the directory tells if it does not add up.
     let (cleaned, _) = checkpoint::read_sound_offsets(disk.as_ref(), &cleaned)?;
     let compacted = cleaned.into_keys().collect();
-    Ok(Terms {
+    Ok(RetentionContext {
         settings: Store::open(Arc::clone(disk), dir, defaults.clone(), compacted)?,
         pins: Pins::open(Arc::clone(disk), dir)?,
         counters: Counters::default(),

@@ -5,7 +5,7 @@
 //!                  pin <id> <topic> <partition> <topic id or -> <offset> <made, ms> <expires, ms or -> <owner> <reason>
 //! ```
 //!
-//! A large file grows by a line for each change (`settings/growing.rs`): `next` and `pin` as above, the latter also for a pin that has
+//! A large file grows by a line for each change (`settings/append_file.rs`): `next` and `pin` as above, the latter also for a pin that has
 //! moved, and `released <id> <topic> <partition>`.
 //!
 //! Pins outlive restarts: whoever holds one is often away just then. An expired one holds nothing from
@@ -22,7 +22,7 @@ use crate::checkpoint::{parse_topic_id, topic_id_text};
 use crate::error::{Error, Result};
 use crate::io::Disk;
 use crate::offset::Offset;
-use crate::settings::growing::{self, Growing};
+use crate::settings::append_file::{self, AppendFile};
 use crate::settings::text;
 use crate::sync::{Mutex, MutexGuard};
 use crate::topic::TopicPartition;
@@ -78,36 +78,36 @@ impl Pin {
 
 /// The pins of a data directory.
 pub(crate) struct Pins {
-    board: Mutex<Board>,
+    board: Mutex<PinTable>,
     /// Held while a change is written; always taken before `board`.
-    file: Mutex<Growing>,
+    file: Mutex<AppendFile>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Board {
+struct PinTable {
     next: u64,
     /// How many there are.
     count: usize,
-    pins: BTreeMap<TopicPartition, Vec<Placed>>,
+    pins: BTreeMap<TopicPartition, Vec<StoredPin>>,
 }
 
 /// One thing that changes.
 #[derive(Clone)]
 enum Change {
     /// A pin is new, or has moved.
-    Put(TopicPartition, Placed),
+    Put(TopicPartition, StoredPin),
     Release(TopicPartition, PinId),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Placed {
+struct StoredPin {
     topic_id: Option<Uuid>,
     pin: Pin,
 }
 
 /// Which partition: a name may be given again, with another id.
 #[derive(Clone, Copy)]
-pub(crate) struct Place<'a> {
+pub(crate) struct TopicIdPartition<'a> {
     pub(crate) name: &'a TopicPartition,
     pub(crate) topic_id: Option<Uuid>,
 }
@@ -116,7 +116,7 @@ impl Pins {
     /// Reads what is stored.
     pub(crate) fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<Pins> {
         let path = dir.join(PINS_FILE);
-        let (blocks, file) = growing::open(disk, path.clone())?;
+        let (blocks, file) = append_file::open(disk, path.clone())?;
         let board = parse(blocks.iter().flatten()).map_err(|reason| text::bad(&path, reason))?;
         Ok(Pins { board: Mutex::new(board), file: Mutex::new(file) })
     }
@@ -130,23 +130,23 @@ impl Pins {
         file.write_whole(&compose(&self.board()))
     }
 
-    fn file(&self) -> MutexGuard<'_, Growing> {
+    fn file(&self) -> MutexGuard<'_, AppendFile> {
         self.file.lock()
     }
 
-    fn board(&self) -> MutexGuard<'_, Board> {
+    fn board(&self) -> MutexGuard<'_, PinTable> {
         self.board.lock()
     }
 
     /// The lowest offset that is pinned.
-    pub(crate) fn floor(&self, place: Place<'_>, now_ms: i64) -> Option<i64> {
+    pub(crate) fn floor(&self, place: TopicIdPartition<'_>, now_ms: i64) -> Option<i64> {
         let board = self.board();
         let live = board.of(place).filter(|pin| pin.is_live(now_ms));
         live.map(|pin| pin.offset.0).min()
     }
 
     /// The live pins of a partition, oldest first.
-    pub(crate) fn list(&self, place: Place<'_>, now_ms: i64) -> Vec<Pin> {
+    pub(crate) fn list(&self, place: TopicIdPartition<'_>, now_ms: i64) -> Vec<Pin> {
         let board = self.board();
         board.of(place).filter(|pin| pin.is_live(now_ms)).cloned().collect()
     }
@@ -155,7 +155,7 @@ impl Pins {
     /// be held, and makes it durable. On an error there is no pin.
     pub(crate) fn add(
         &self,
-        place: Place<'_>,
+        place: TopicIdPartition<'_>,
         mut pin: Pin,
         check: impl FnOnce() -> Result<()>,
     ) -> Result<Pin> {
@@ -170,7 +170,7 @@ impl Pins {
             }
             pin.id = PinId(board.next);
             board.next += 1;
-            let placed = Placed { topic_id: place.topic_id, pin: pin.clone() };
+            let placed = StoredPin { topic_id: place.topic_id, pin: pin.clone() };
             let change = Change::Put(place.name.clone(), placed);
             let lines = [format!("next {}", board.next), change.line()];
             board.apply(change);
@@ -187,7 +187,7 @@ impl Pins {
     /// Moves a live pin up, and its expiry to any time. It never moves down: what is below may be gone.
     pub(crate) fn advance(
         &self,
-        place: Place<'_>,
+        place: TopicIdPartition<'_>,
         id: PinId,
         offset: Offset,
         expires_ms: Option<i64>,
@@ -200,13 +200,13 @@ impl Pins {
             return Ok(pin);
         }
         (pin.offset, pin.expires_ms) = (pin.offset.max(offset), expires_ms);
-        let placed = Placed { topic_id: place.topic_id, pin: pin.clone() };
+        let placed = StoredPin { topic_id: place.topic_id, pin: pin.clone() };
         self.change(&mut file, &[Change::Put(place.name.clone(), placed)])?;
         Ok(pin)
     }
 
     /// Lets go. Gone from the disk first: a pin that comes back holds too much, never too little.
-    pub(crate) fn release(&self, place: Place<'_>, id: PinId) -> Result<()> {
+    pub(crate) fn release(&self, place: TopicIdPartition<'_>, id: PinId) -> Result<()> {
         let mut file = self.file();
         if !self.board().of(place).any(|pin| pin.id == id) {
             return Err(not_found(place, id));
@@ -232,14 +232,14 @@ impl Pins {
         self.release_all(|board| ids(board.pins.get_key_value(name).into_iter(), |_| true))
     }
 
-    fn release_all(&self, find: impl FnOnce(&Board) -> Vec<Change>) -> Result<()> {
+    fn release_all(&self, find: impl FnOnce(&PinTable) -> Vec<Change>) -> Result<()> {
         let mut file = self.file();
         let changes = find(&self.board());
         if changes.is_empty() { Ok(()) } else { self.change(&mut file, &changes) }
     }
 
     /// Makes changes after which less is held: on disk first, then in memory.
-    fn change(&self, file: &mut Growing, changes: &[Change]) -> Result<()> {
+    fn change(&self, file: &mut AppendFile, changes: &[Change]) -> Result<()> {
         let lines: Vec<String> = changes.iter().map(Change::line).collect();
         let all = || {
             let mut after = self.board().clone();
@@ -255,7 +255,7 @@ impl Pins {
 
 /// The release of some pins.
 fn ids<'b>(
-    pins: impl Iterator<Item = (&'b TopicPartition, &'b Vec<Placed>)>,
+    pins: impl Iterator<Item = (&'b TopicPartition, &'b Vec<StoredPin>)>,
     is_it: impl Fn(&Pin) -> bool,
 ) -> Vec<Change> {
     let pins = pins.flat_map(|(name, placed)| placed.iter().map(move |placed| (name, &placed.pin)));
@@ -266,7 +266,7 @@ fn ids<'b>(
 impl Change {
     fn line(&self) -> String {
         match self {
-            Change::Put(name, Placed { topic_id, pin }) => format!(
+            Change::Put(name, StoredPin { topic_id, pin }) => format!(
                 "pin {} {} {} {} {} {} {} {} {}",
                 pin.id,
                 name.topic(),
@@ -294,8 +294,8 @@ impl Change {
     }
 }
 
-impl Board {
-    fn of<'b>(&'b self, place: Place<'b>) -> impl Iterator<Item = &'b Pin> {
+impl PinTable {
+    fn of<'b>(&'b self, place: TopicIdPartition<'b>) -> impl Iterator<Item = &'b Pin> {
         let placed = self.pins.get(place.name).into_iter().flatten();
         placed.filter(move |p| p.topic_id == place.topic_id).map(|placed| &placed.pin)
     }
@@ -334,11 +334,11 @@ fn check_text(key: &'static str, text: &str, bytes_max: usize) -> Result<()> {
     Ok(())
 }
 
-fn not_found(place: Place<'_>, id: PinId) -> Error {
+fn not_found(place: TopicIdPartition<'_>, id: PinId) -> Error {
     Error::NotFound { what: format!("pin {id} of {}", place.name) }
 }
 
-fn compose(board: &Board) -> Vec<String> {
+fn compose(board: &PinTable) -> Vec<String> {
     // The number stays when the last pin goes: an id in somebody's hands must never mean another.
     let mut lines = vec![format!("next {}", board.next)];
     for (name, placed) in &board.pins {
@@ -348,8 +348,8 @@ fn compose(board: &Board) -> Vec<String> {
     lines
 }
 
-fn parse<'l>(lines: impl IntoIterator<Item = &'l String>) -> std::result::Result<Board, String> {
-    let mut board = Board { next: 1, count: 0, pins: BTreeMap::new() };
+fn parse<'l>(lines: impl IntoIterator<Item = &'l String>) -> std::result::Result<PinTable, String> {
+    let mut board = PinTable { next: 1, count: 0, pins: BTreeMap::new() };
     for line in lines {
         let next = line.strip_prefix("next ").and_then(|next| next.parse().ok());
         match (next, Change::parse(line)) {
@@ -364,7 +364,7 @@ fn parse<'l>(lines: impl IntoIterator<Item = &'l String>) -> std::result::Result
     Ok(board)
 }
 
-fn parse_pin(words: &[&str]) -> Option<(TopicPartition, Placed)> {
+fn parse_pin(words: &[&str]) -> Option<(TopicPartition, StoredPin)> {
     let ["pin", id, topic, partition, topic_id, offset, created, expires, owner, reason] = words
     else {
         return None;
@@ -386,7 +386,7 @@ fn parse_pin(words: &[&str]) -> Option<(TopicPartition, Placed)> {
         created_ms: created.parse().ok()?,
         expires_ms,
     };
-    Some((name, Placed { topic_id, pin }))
+    Some((name, StoredPin { topic_id, pin }))
 }
 
 #[cfg(all(test, not(loom)))]
@@ -414,7 +414,7 @@ mod tests {
     fn pins_come_back_after_a_restart_and_ids_are_never_given_twice() {
         let dir = tempfile::tempdir().unwrap();
         let name = "a-b-3".parse().unwrap();
-        let place = Place { name: &name, topic_id: Some(Uuid::from_u128(9)) };
+        let place = TopicIdPartition { name: &name, topic_id: Some(Uuid::from_u128(9)) };
         let first = pins(dir.path()).add(place, pin(7, None), || Ok(())).unwrap();
         let second = pins(dir.path()).add(place, pin(4, Some(100)), || Ok(())).unwrap();
         assert!(second.id > first.id);
@@ -422,7 +422,7 @@ mod tests {
         assert_eq!(reopened.list(place, 99), [first.clone(), second.clone()]);
         assert_eq!(reopened.floor(place, 99), Some(4));
         assert_eq!(reopened.floor(place, 100), Some(7), "the lower one has expired");
-        let other = Place { name: &name, topic_id: None };
+        let other = TopicIdPartition { name: &name, topic_id: None };
         assert_eq!(reopened.floor(other, 0), None, "a topic of the same name");
         assert!(reopened.release(other, first.id).is_err());
         reopened.release(place, first.id).unwrap();
@@ -438,7 +438,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(PINS_FILE);
         let (name, other) = ("t-0".parse().unwrap(), "u-0".parse().unwrap());
-        let [place, other] = [&name, &other].map(|name| Place { name, topic_id: None });
+        let [place, other] = [&name, &other].map(|name| TopicIdPartition { name, topic_id: None });
         let first = pins(dir.path());
         let ids = (0..50).map(|at| {
             let place = if at % 2 == 0 { place } else { other };
@@ -467,7 +467,7 @@ mod tests {
     fn a_pin_moves_up_only() {
         let dir = tempfile::tempdir().unwrap();
         let name = "t-0".parse().unwrap();
-        let place = Place { name: &name, topic_id: None };
+        let place = TopicIdPartition { name: &name, topic_id: None };
         let pins = pins(dir.path());
         let id = pins.add(place, pin(7, None), || Ok(())).unwrap().id;
         assert_eq!(pins.advance(place, id, Offset(9), Some(50), 0).unwrap().offset, Offset(9));
@@ -496,7 +496,7 @@ mod tests {
     fn a_pin_that_is_refused_leaves_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let name = "t-0".parse().unwrap();
-        let place = Place { name: &name, topic_id: None };
+        let place = TopicIdPartition { name: &name, topic_id: None };
         let pins = pins(dir.path());
         let refused = || Err(Error::Closed { what: "t-0".into() });
         pins.add(place, pin(7, None), refused).unwrap_err();

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::apply::Gone;
+use super::apply::DeletedSegment;
 use super::policy::DeleteReason;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -42,7 +42,7 @@ impl RetentionStat {
         }
     }
 
-    pub(crate) fn count(&mut self, gone: &Gone) {
+    pub(crate) fn count(&mut self, gone: &DeletedSegment) {
         let place = match gone.reason {
             DeleteReason::LogStart => &mut self.by_log_start,
             DeleteReason::Time => &mut self.by_time,
@@ -62,7 +62,7 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
-    pub(crate) fn add(&self, gone: &[Gone]) {
+    pub(crate) fn add(&self, gone: &[DeletedSegment]) {
         for gone in gone {
             if let Some((segments, bytes)) = self.counts.get(gone.reason as usize) {
                 segments.fetch_add(1, Ordering::Relaxed);
@@ -105,7 +105,7 @@ mod tests {
         ];
         let mut counted = RetentionStat::default();
         for (i, reason) in reasons.into_iter().enumerate() {
-            let gone = Gone { base_offset: 0, bytes: 1 << i, reason };
+            let gone = DeletedSegment { base_offset: 0, bytes: 1 << i, reason };
             counters.add(&[gone]);
             counted.count(&gone);
         }

@@ -11,8 +11,8 @@
 //! |---|---|
 //! | `mod.rs` | a round, and what is told of it |
 //! | `walk.rs` | one partition |
-//! | `pace.rs` | how fast, and when to stop |
-//! | `place.rs` | where it was, on disk |
+//! | `throttle.rs` | how fast, and when to stop |
+//! | `position.rs` | where it was, on disk |
 //!
 //! Gentle: a rate; a rest after each piece at least as long as the piece took, so that the disk is its own for
 //! half of the time at most; longer rests while much is unsynced; its thread has `nice` 10. Pages that it alone
@@ -24,11 +24,11 @@
 
 #![forbid(unsafe_code)]
 
-mod pace;
-mod place;
+mod position;
+mod throttle;
 mod walk;
 
-pub(crate) use pace::Pace;
+pub(crate) use throttle::Throttle;
 
 use crate::error::{Error, Result};
 use crate::io::{Clock, Disk};
@@ -38,7 +38,7 @@ use crate::registry::{Entry, Registry};
 use crate::segment::DamagedRange;
 use crate::sync::{Mutex, MutexGuard};
 use crate::topic::TopicPartition;
-use place::{Kept, Place};
+use position::{ScrubCheckpoint, ScrubPosition};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,10 +48,10 @@ use walk::Walk;
 pub(crate) const FIRST_AFTER: Duration = Duration::from_secs(30);
 
 /// How often the place is written: what a restart checks again.
-const STORE_EVERY: Duration = Duration::from_secs(30);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How often the clock is looked at between two rounds.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Between two rounds at least.
 const REST_MIN: Duration = Duration::from_millis(1);
@@ -112,7 +112,7 @@ pub(crate) struct Scrubber {
     dir: PathBuf,
     status: Mutex<ScrubStatus>,
     /// Where the background's check is; `None` until it has begun.
-    kept: Mutex<Option<Kept>>,
+    kept: Mutex<Option<ScrubCheckpoint>>,
     /// Held while a round runs: two would read everything twice.
     running: Mutex<()>,
 }
@@ -138,21 +138,21 @@ impl Scrubber {
         bytes_per_s: u64,
         is_busy: &'a dyn Fn() -> bool,
         rest: &'a dyn Fn(Duration) -> bool,
-    ) -> Pace<'a> {
-        Pace::new(self.clock.as_ref(), bytes_per_s, is_busy, rest)
+    ) -> Throttle<'a> {
+        Throttle::new(self.clock.as_ref(), bytes_per_s, is_busy, rest)
     }
 
     /// One whole round, when no other runs.
-    pub(crate) fn round(&self, scope: &Scope<'_>, pace: &mut Pace<'_>) -> Result<ScrubReport> {
+    pub(crate) fn round(&self, scope: &Scope<'_>, pace: &mut Throttle<'_>) -> Result<ScrubReport> {
         self.round_from(scope, None, pace, &mut |_| {})
     }
 
     fn round_from(
         &self,
         scope: &Scope<'_>,
-        from: Option<&Place>,
-        pace: &mut Pace<'_>,
-        at: &mut dyn FnMut(Place),
+        from: Option<&ScrubPosition>,
+        pace: &mut Throttle<'_>,
+        at: &mut dyn FnMut(ScrubPosition),
     ) -> Result<ScrubReport> {
         let _running = self.running.lock();
         self.state().is_running = true;
@@ -167,7 +167,7 @@ impl Scrubber {
             let first = first.map_or(i64::MIN, |place| place.offset);
             report.partitions += 1;
             let mut here = |offset| {
-                let place = Place { partition: entry.name.clone(), offset };
+                let place = ScrubPosition { partition: entry.name.clone(), offset };
                 self.state().at = Some((place.partition.clone(), Offset(offset)));
                 at(place);
             };
@@ -199,10 +199,10 @@ impl Scrubber {
         &self,
         interval: Duration,
         scope: &Scope<'_>,
-        mut pace: Pace<'_>,
+        mut pace: Throttle<'_>,
     ) -> Duration {
         let mut kept = self.kept.lock();
-        let kept = kept.get_or_insert_with(|| place::read(self.disk.as_ref(), &self.dir));
+        let kept = kept.get_or_insert_with(|| position::read(self.disk.as_ref(), &self.dir));
         let now = self.clock.now_ms();
         if kept.at.is_none() {
             let passed = kept.started_ms.map(|started| now.saturating_sub(started));
@@ -210,7 +210,7 @@ impl Scrubber {
             let left = passed.and_then(|passed| interval.checked_sub(passed));
             if let Some(left) = left.filter(|left| !left.is_zero()) {
                 self.state().round_started_ms = kept.started_ms;
-                return left.min(LOOK_EVERY);
+                return left.min(POLL_INTERVAL);
             }
             kept.started_ms = Some(now);
         }
@@ -220,7 +220,7 @@ impl Scrubber {
         let round = self.round_from(scope, from.as_ref(), &mut pace, &mut |place| {
             kept.at = Some(place);
             let now = self.clock.monotonic();
-            if now.saturating_sub(stored) >= STORE_EVERY {
+            if now.saturating_sub(stored) >= CHECKPOINT_INTERVAL {
                 stored = now;
                 self.store(kept);
             }
@@ -234,8 +234,8 @@ impl Scrubber {
         REST_MIN
     }
 
-    fn store(&self, kept: &Kept) {
-        if let Err(error) = place::write(self.disk.as_ref(), &self.dir, kept) {
+    fn store(&self, kept: &ScrubCheckpoint) {
+        if let Err(error) = position::write(self.disk.as_ref(), &self.dir, kept) {
             tracing::debug!(%error, "where the check is was not stored; a restart checks more again");
         }
     }

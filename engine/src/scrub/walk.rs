@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::pace::Pace;
+use super::throttle::Throttle;
 use super::{Scope, ScrubReport, Scrubber};
 use crate::error::{Error, Result};
 use crate::io::{EntryKind, OpenMode, passing};
@@ -16,14 +16,14 @@ const COUNT_BYTES: u64 = 64 << 10;
 /// A check of one partition under way.
 pub(super) struct Walk<'a, 'p> {
     scrubber: &'a Scrubber,
-    pace: &'a mut Pace<'p>,
+    pace: &'a mut Throttle<'p>,
     report: &'a mut ScrubReport,
 }
 
 impl<'a, 'p> Walk<'a, 'p> {
     pub(super) fn new(
         scrubber: &'a Scrubber,
-        pace: &'a mut Pace<'p>,
+        pace: &'a mut Throttle<'p>,
         report: &'a mut ScrubReport,
     ) -> Walk<'a, 'p> {
         Walk { scrubber, pace, report }

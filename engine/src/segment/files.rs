@@ -12,7 +12,7 @@
 
 use super::Windows;
 use crate::error::{Error, Result};
-use crate::io::{Disk, FileRef, Looks, OpenMode};
+use crate::io::{Disk, FileRef, MmapReads, OpenMode};
 use crate::memory;
 use crate::sync::Mutex;
 use arc_swap::ArcSwapOption;
@@ -36,7 +36,7 @@ struct Slot {
     touched: AtomicBool,
     pinned: AtomicBool,
     /// For the files that this one was, one after the other: small reads that need no system call.
-    looks: OnceLock<Arc<Looks>>,
+    looks: OnceLock<Arc<MmapReads>>,
 }
 
 /// The open files of an engine.
@@ -174,26 +174,26 @@ impl FileSlot {
             .disk
             .open(&self.inner.path, OpenMode::Read)
             .map_err(|e| Error::io("open", &self.inner.path, e))?;
-        self.look_at(&file, open_files);
+        self.enable_mmap_reads(&file, open_files);
         self.inner.open.store(Some(Arc::new(Arc::clone(&file))));
         open_files.admit(&self.inner);
         Ok(file)
     }
 
     /// Has small reads of a file look into memory, if nobody else may cut it.
-    fn look_at(&self, file: &FileRef, open_files: &OpenFiles) {
+    fn enable_mmap_reads(&self, file: &FileRef, open_files: &OpenFiles) {
         if open_files.windows.is_some() && open_files.disk.offers_looks() {
             file.look_by(self.inner.looks.get_or_init(Arc::default));
         }
     }
 
     /// Reads go by system calls from now on, since the file is to be cut.
-    pub(super) fn stop_looks(&self) {
+    pub(super) fn stop_mmap_reads(&self) {
         self.inner.looks.get_or_init(Arc::default).stop();
     }
 
     pub(super) fn pin(&self, file: FileRef, open_files: &OpenFiles) {
-        self.look_at(&file, open_files);
+        self.enable_mmap_reads(&file, open_files);
         self.inner.pinned.store(true, Ordering::Release);
         self.inner.open.store(Some(Arc::new(file)));
     }

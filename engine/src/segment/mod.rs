@@ -15,19 +15,19 @@
 
 mod files;
 mod index;
+mod mmap_append;
 pub(crate) mod names;
 mod published;
 mod scan;
 mod verified;
-mod windows;
 
 pub(crate) use files::OpenFiles;
 pub(crate) use index::{
     IndexWriter, OFFSET_ENTRY, OffsetEntry, SegmentIndex, TIME_ENTRY, TimeEntry,
 };
+pub(crate) use mmap_append::{MappedEnd, Windows};
 pub(crate) use published::{Published, Writer as PublishedWriter};
 pub(crate) use scan::{Headers, Scanned, Scanner, is_reserve};
-pub(crate) use windows::{MappedEnd, Windows};
 
 use crate::error::{Error, Result};
 use crate::format::{BatchFault, BatchHeader};
@@ -269,8 +269,8 @@ impl Segment {
     }
 
     /// To be called before the file is cut, or another takes its place: who reads it from memory is done then.
-    pub(crate) fn stop_looks(&self) {
-        self.file.stop_looks();
+    pub(crate) fn stop_mmap_reads(&self) {
+        self.file.stop_mmap_reads();
     }
 
     /// Closes the file, as far as this segment goes.
@@ -312,7 +312,7 @@ impl Segment {
     /// To be called before bytes are cut away that readers may have leased.
     pub(crate) fn begin_cut(&self) {
         self.cut.store(true, Ordering::Release);
-        self.stop_looks();
+        self.stop_mmap_reads();
     }
 
     /// True if its log was truncated to an offset in it. Then another segment takes its place.
@@ -323,7 +323,7 @@ impl Segment {
     /// Marks the segment as removed from its log.
     pub(crate) fn retire(&self) {
         // It may be cut before it is removed.
-        self.stop_looks();
+        self.stop_mmap_reads();
         self.retired.store(true, Ordering::Release);
     }
 

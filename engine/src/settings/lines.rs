@@ -71,8 +71,8 @@ fn compose_one(name: &str, stored: &TopicSettings, lines: &mut Vec<String>) {
         lines.push(format!("set {CREATED} {}", limit_text(retention_ms)));
     }
     set(lines, &stored.values);
-    for (number, own) in &stored.partitions {
-        lines.push(format!("partition {number}"));
+    for (partition_index, own) in &stored.partitions {
+        lines.push(format!("partition {partition_index}"));
         set(lines, own);
     }
 }
@@ -122,12 +122,12 @@ fn parse_line(
             *at = Some(((*name).to_owned(), None));
             topics.insert((*name).to_owned(), stored).is_none().then_some(())
         }
-        ["partition", number] => {
+        ["partition", partition_index] => {
             let (topic, partition) = at.as_mut()?;
-            let number = number.parse().ok()?;
-            *partition = Some(number);
+            let partition_index = partition_index.parse().ok()?;
+            *partition = Some(partition_index);
             let stored = topics.get_mut(topic)?;
-            stored.partitions.insert(number, Values::new()).is_none().then_some(())
+            stored.partitions.insert(partition_index, Values::new()).is_none().then_some(())
         }
         ["set", name, value] => {
             let (topic, partition) = at.as_ref()?;
@@ -138,7 +138,7 @@ fn parse_line(
             }
             let values = match partition {
                 None => &mut stored.values,
-                Some(number) => stored.partitions.get_mut(number)?,
+                Some(partition_index) => stored.partitions.get_mut(partition_index)?,
             };
             let known = keys::find(name);
             let is_good = |key: &keys::Key| {

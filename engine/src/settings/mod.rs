@@ -8,14 +8,14 @@
 //! |---|---|
 //! | `store.rs` | what is stored, and what holds for a partition |
 //! | `lines.rs` | the same as lines of text |
-//! | `growing.rs` | the file, which grows by its changes |
+//! | `append_file.rs` | the file, which grows by its changes |
 //! | `text.rs` | a file that is replaced whole, shared with pins |
 //!
 //! `config/change.rs` is a change as hosts write it down, `config/partition_keys.rs` every setting by name.
 
 #![forbid(unsafe_code)]
 
-pub(crate) mod growing;
+pub(crate) mod append_file;
 mod lines;
 mod store;
 pub(crate) mod text;

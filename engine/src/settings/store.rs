@@ -9,7 +9,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::growing::{self, Growing};
+use super::append_file::{self, AppendFile};
 use super::lines::{Created, TopicSettings, Topics, compose, compose_change, parse};
 use super::text;
 use crate::config::change::{SettingsChange, Values, apply};
@@ -40,7 +40,7 @@ pub(crate) struct Store {
     /// locks takes that of `topics` first.
     of_host: RwLock<BTreeMap<String, (Option<Uuid>, Values)>>,
     /// Held while a change is written.
-    file: Mutex<Growing>,
+    file: Mutex<AppendFile>,
     /// A `created_retention_ms` was raised, and the file may still have the old one. Changed only with the lock of `file`.
     has_unstored_raise: AtomicBool,
     /// The log has a line about topics that the engine's limits are not meant for.
@@ -56,7 +56,7 @@ impl Store {
         compacted: BTreeSet<TopicPartition>,
     ) -> Result<Store> {
         let path = dir.join(SETTINGS_FILE);
-        let (blocks, file) = growing::open(disk, path.clone())?;
+        let (blocks, file) = append_file::open(disk, path.clone())?;
         let topics = parse(&blocks).map_err(|reason| text::bad(&path, reason))?;
         let (topics, told) = (RwLock::new(topics), AtomicBool::default());
         let (file, of_host) = (Mutex::new(file), RwLock::default());
@@ -354,7 +354,9 @@ impl Store {
             }
             match partition {
                 None => change.apply_to(&mut stored.values),
-                Some(number) => change.apply_to(stored.partitions.entry(number).or_default()),
+                Some(partition_index) => {
+                    change.apply_to(stored.partitions.entry(partition_index).or_default())
+                }
             }
             let mut config = self.defaults.clone();
             self.apply_hosts(topic, id, &mut config);

@@ -9,7 +9,7 @@
 //!
 //! A file has version 3 in place of 1 while it has a setting that keeps records, and that earlier versions would pass over.
 //!
-//! Replaced whole, as Kafka's checkpoints are; `growing.rs` appends changes to those that are large. Kafka passes plain
+//! Replaced whole, as Kafka's checkpoints are; `append_file.rs` appends changes to those that are large. Kafka passes plain
 //! files over. A file that does not add up is an error: what decides about deletions is not guessed.
 
 #![forbid(unsafe_code)]

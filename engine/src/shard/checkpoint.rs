@@ -13,8 +13,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::commit::Owned;
-use super::state::STATE_OWNER;
+use super::commit::OwnedLog;
+use super::kv::STATE_OWNER;
 use super::tick::Shard;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -52,7 +52,7 @@ pub(super) struct Checkpoints {
     interval: Duration,
     next_at: Duration,
     /// Something happened since the clock was last looked at, or time has passed.
-    look: bool,
+    is_check_due: bool,
 }
 
 impl Checkpoints {
@@ -62,17 +62,17 @@ impl Checkpoints {
         interval: Duration,
         now: Duration,
     ) -> Checkpoints {
-        Checkpoints { max, outstanding, interval, next_at: now + interval, look: false }
+        Checkpoints { max, outstanding, interval, next_at: now + interval, is_check_due: false }
     }
 
     /// Counts what a partition's log has now, in the place of what was counted before.
-    pub(super) fn count(&self, owned: &mut Owned) {
+    pub(super) fn count(&self, owned: &mut OwnedLog) {
         let (unsynced_bytes, files) = (owned.log.unsynced_bytes(), owned.log.files());
         self.replace(&mut owned.share, Share { unsynced_bytes, files });
     }
 
     /// A partition goes, with its share.
-    pub(super) fn discount(&self, owned: &mut Owned) {
+    pub(super) fn discount(&self, owned: &mut OwnedLog) {
         self.replace(&mut owned.share, Share::default());
     }
 
@@ -105,8 +105,8 @@ impl Checkpoints {
         self.max.files.saturating_sub(open) / self.max.shards.max(1)
     }
 
-    pub(super) fn look_at_clock(&mut self) {
-        self.look = true;
+    pub(super) fn check_interval(&mut self) {
+        self.is_check_due = true;
     }
 
     /// True if half of what may be unsynced is: what is written now is going to be synced soon.
@@ -129,19 +129,19 @@ impl Shard {
 
     /// True if a look at what is due would find something, whatever the clock says.
     pub(super) fn wants_checkpoint(&self) -> bool {
-        self.commit.wants_look()
+        self.commit.has_files_to_free()
             || self.checkpoints.are_near()
             || self.checkpoints.is_short_of_files()
     }
 
     /// Finds out what is due and starts some of it. True if a sync was started.
     pub(super) fn checkpoint(&mut self, busy: bool) -> bool {
-        if !busy && !self.checkpoints.look {
+        if !busy && !self.checkpoints.is_check_due {
             return false;
         }
-        self.checkpoints.look = false;
+        self.checkpoints.is_check_due = false;
         // Small appends to the page cache need no turn of the shard, and so no look.
-        self.look_at_owner();
+        self.check_dir_fence();
         let (logs, state) = (&self.logs, &self.states.store);
         let synced = |slot: usize| {
             if slot == STATE_OWNER {
@@ -188,7 +188,7 @@ impl Shard {
                 any = true;
             } else if owned.is_none_or(|owned| !owned.log.is_unsynced()) {
                 // Synced on somebody's demand, or gone: the journal may have a free file now.
-                self.commit.look_again();
+                self.commit.note_progress();
             }
         }
         any

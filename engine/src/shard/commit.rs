@@ -7,8 +7,8 @@
 #![forbid(unsafe_code)]
 
 use super::checkpoint::Share;
-use super::state::{ChangeRequest, STATE_TOKEN};
-use super::straight::Straight;
+use super::journal_bypass::JournalBypass;
+use super::kv::{ChangeRequest, STATE_TOKEN};
 use super::tick::Shard;
 use super::{Answers, AppendInfo, AppendReply, Promise, Reply, Slot};
 use crate::error::Error;
@@ -18,7 +18,7 @@ use crate::log::{AppendRequest, Log, SyncOutcome};
 use crate::offset::Offset;
 
 /// A partition and who waits on it.
-pub(super) struct Owned {
+pub(super) struct OwnedLog {
     pub(super) log: Box<Log>,
     pub(super) queue: Vec<AppendRequest<AppendReply>>,
     pub(super) waiters: Vec<Waiter>,
@@ -30,7 +30,7 @@ pub(super) struct Owned {
     pub(super) changed: Vec<(u64, ChangeRequest)>,
     /// The changes written so far are durable when all below this number are.
     pub(super) changed_below: u64,
-    pub(super) straight: Straight,
+    pub(super) journal_bypass: JournalBypass,
 }
 
 /// Somebody who waits for an offset.
@@ -49,9 +49,9 @@ pub(super) enum WaiterKind {
     Synced(Promise<Offset>),
 }
 
-impl Owned {
-    pub(super) fn new(log: Box<Log>) -> Owned {
-        Owned {
+impl OwnedLog {
+    pub(super) fn new(log: Box<Log>) -> OwnedLog {
+        OwnedLog {
             log,
             queue: Vec::new(),
             waiters: Vec::new(),
@@ -59,7 +59,7 @@ impl Owned {
             changes: Vec::new(),
             changed: Vec::new(),
             changed_below: 0,
-            straight: Straight::default(),
+            journal_bypass: JournalBypass::default(),
         }
     }
 
@@ -177,8 +177,8 @@ impl Shard {
 
     /// Finds out whether the directory is still the engine's. If not, appends are refused from here on, and nobody is told
     /// that anything is durable.
-    pub(super) fn look_at_owner(&mut self) {
-        let Err(error) = self.owner.look_if_due() else { return };
+    pub(super) fn check_dir_fence(&mut self) {
+        let Err(error) = self.owner.verify_if_due() else { return };
         for owned in self.logs.iter_mut().flatten() {
             owned.log.leave_alone(error.repeat());
             fail_waiters(owned, &error, &mut self.answers);
@@ -218,7 +218,7 @@ impl Shard {
         match owned.log.on_synced(result) {
             SyncOutcome::Pending => return,
             SyncOutcome::Synced => {
-                owned.straight.on_synced();
+                owned.journal_bypass.on_synced();
                 self.commit.sync_ended();
                 if self.checkpoints.is_short_of_files() {
                     owned.log.release_file();
@@ -263,7 +263,7 @@ impl Shard {
 }
 
 /// Answers everybody whose offset is reached, and whose changes of values are below `state`.
-pub(super) fn answer_waiters(owned: &mut Owned, state: u64, answers: &mut Answers) {
+pub(super) fn answer_waiters(owned: &mut OwnedLog, state: u64, answers: &mut Answers) {
     let offsets = owned.log.shared.offsets.snapshot();
     let synced = owned.log.shared.offsets.synced();
     let reached = |waiter: &Waiter| match waiter.kind {
@@ -281,7 +281,7 @@ pub(super) fn answer_waiters(owned: &mut Owned, state: u64, answers: &mut Answer
 }
 
 /// Tells everybody who waits that it will not come.
-pub(super) fn fail_waiters(owned: &mut Owned, error: &Error, answers: &mut Answers) {
+pub(super) fn fail_waiters(owned: &mut OwnedLog, error: &Error, answers: &mut Answers) {
     for waiter in owned.waiters.drain(..) {
         waiter.fail(error, answers);
     }

@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::gather::ToGather;
+use super::accumulator::DrainHandle;
 use super::spin::spin_until;
 use crate::callback::EngineId;
 use crate::error::{Error, Result};
@@ -187,33 +187,33 @@ pub struct Pending<T> {
 struct Cell<T> {
     /// Whose answer it is.
     engine: EngineId,
-    answer: Mutex<Answer<T>>,
+    answer: Mutex<ReplyState<T>>,
     ready: Condvar,
     /// True when the value is there; for looking without the lock.
     is_set: AtomicBool,
 }
 
 /// What to do with an answer when it comes.
-type Then<T> = Box<dyn FnOnce(Result<T>) + Send>;
+type Callback<T> = Box<dyn FnOnce(Result<T>) + Send>;
 
 /// How far an answer is.
-enum Answer<T> {
+enum ReplyState<T> {
     Awaited,
     /// A thread sleeps over it. Waking is a system call, even with nobody to wake.
     Slept,
     /// A task awaits it.
     By(TaskWaker),
     /// Nobody waits; somebody is to be called.
-    Then(Then<T>),
+    Then(Callback<T>),
     Here(Result<T>),
     Taken,
 }
 
-impl<T> Answer<T> {
+impl<T> ReplyState<T> {
     /// The answer, if it is here.
     fn take(&mut self) -> Option<Result<T>> {
-        match std::mem::replace(self, Answer::Taken) {
-            Answer::Here(answer) => Some(answer),
+        match std::mem::replace(self, ReplyState::Taken) {
+            ReplyState::Here(answer) => Some(answer),
             other => {
                 *self = other;
                 None
@@ -222,12 +222,14 @@ impl<T> Answer<T> {
     }
 }
 
-impl<T> std::fmt::Debug for Answer<T> {
+impl<T> std::fmt::Debug for ReplyState<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Answer::Awaited | Answer::Slept | Answer::By(_) | Answer::Then(_) => "Awaited",
-            Answer::Here(_) => "Here",
-            Answer::Taken => "Taken",
+            ReplyState::Awaited | ReplyState::Slept | ReplyState::By(_) | ReplyState::Then(_) => {
+                "Awaited"
+            }
+            ReplyState::Here(_) => "Here",
+            ReplyState::Taken => "Taken",
         })
     }
 }
@@ -240,7 +242,7 @@ pub(crate) struct Promise<T> {
 
 /// An answer that `engine` will give.
 pub(crate) fn pending<T>(engine: EngineId) -> (Promise<T>, Pending<T>) {
-    let (answer, is_set) = (Mutex::new(Answer::Awaited), AtomicBool::new(false));
+    let (answer, is_set) = (Mutex::new(ReplyState::Awaited), AtomicBool::new(false));
     let cell = Arc::new(Cell { engine, answer, ready: Condvar::new(), is_set });
     (Promise { cell: Arc::clone(&cell) }, Pending { cell })
 }
@@ -257,7 +259,7 @@ impl<T> Promise<T> {
         }
         // What was done with the answer before it was dropped is seen here.
         fence(Ordering::Acquire);
-        matches!(*self.cell.lock(), Answer::Then(_))
+        matches!(*self.cell.lock(), ReplyState::Then(_))
     }
 }
 
@@ -271,21 +273,21 @@ impl<T> Cell<T> {
     /// The first answer stays.
     fn set(&self, value: Result<T>) {
         let mut answer = self.lock();
-        let before = std::mem::replace(&mut *answer, Answer::Taken);
+        let before = std::mem::replace(&mut *answer, ReplyState::Taken);
         match before {
-            Answer::Awaited | Answer::Slept | Answer::By(_) => {
-                *answer = Answer::Here(value);
+            ReplyState::Awaited | ReplyState::Slept | ReplyState::By(_) => {
+                *answer = ReplyState::Here(value);
                 self.is_set.store(true, Ordering::Relaxed);
                 drop(answer);
                 match before {
-                    Answer::Slept => self.ready.notify_one(),
-                    Answer::By(task) => {
+                    ReplyState::Slept => self.ready.notify_one(),
+                    ReplyState::By(task) => {
                         self.engine.run("the waker of a task", || task.wake());
                     }
                     _ => {}
                 }
             }
-            Answer::Then(then) => {
+            ReplyState::Then(then) => {
                 self.is_set.store(true, Ordering::Relaxed);
                 drop(answer);
                 self.call(then, value);
@@ -298,7 +300,7 @@ impl<T> Cell<T> {
         self.engine.run("a callback of Pending::on_ready", || then(value));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Answer<T>> {
+    fn lock(&self) -> MutexGuard<'_, ReplyState<T>> {
         self.answer.lock()
     }
 }
@@ -312,8 +314,8 @@ impl<T> Future for Pending<T> {
             return Poll::Ready(value);
         }
         match &mut *answer {
-            Answer::By(task) => task.clone_from(context.waker()),
-            answer => *answer = Answer::By(context.waker().clone()),
+            ReplyState::By(task) => task.clone_from(context.waker()),
+            answer => *answer = ReplyState::By(context.waker().clone()),
         }
         Poll::Pending
     }
@@ -334,7 +336,7 @@ impl<T> Pending<T> {
             if let Some(value) = answer.take() {
                 return value;
             }
-            *answer = Answer::Slept;
+            *answer = ReplyState::Slept;
             answer = self.cell.ready.wait(answer);
         }
     }
@@ -350,7 +352,7 @@ impl<T> Pending<T> {
                 drop(answer);
                 self.cell.call(then, value);
             }
-            None => *answer = Answer::Then(Box::new(then)),
+            None => *answer = ReplyState::Then(Box::new(then)),
         }
     }
 
@@ -381,7 +383,7 @@ impl<T> Pending<T> {
             if left.is_zero() {
                 return Err(Error::Timeout { what: "the operation" });
             }
-            *answer = Answer::Slept;
+            *answer = ReplyState::Slept;
             answer = self.cell.ready.wait_timeout(answer, left);
         }
     }
@@ -399,7 +401,7 @@ pub(crate) enum Reply {
     One(Promise<AppendInfo>),
     Queue(ToQueue),
     /// To who handed the records over, which are taken when their turn comes.
-    Gather(ToGather),
+    Gather(DrainHandle),
     /// To the thread that runs the shard now, by [`Answers::here`].
     Here,
 }

@@ -89,7 +89,7 @@ impl<T: Send> Sender<T> {
 
     /// This thread has the receiver look after what it sends now, so nobody has to wake it. A receiver that goes to sleep
     /// meanwhile says so again.
-    pub(crate) fn expects_look(&self) {
+    pub(crate) fn suppress_wakeup(&self) {
         self.shared.sleeping.store(false, Ordering::Relaxed);
     }
 

@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::commit::{Owned, Waiter};
-use super::state::ChangeRequest;
+use super::commit::{OwnedLog, Waiter};
+use super::kv::ChangeRequest;
 use super::tick::Shard;
 use super::{AppendReply, Slot};
 use crate::journal;
@@ -24,7 +24,7 @@ impl Shard {
                 + memory::array::<Slot>(
                     self.dirty.capacity() + self.sync_due.capacity() + self.cut_due.capacity(),
                 ),
-            partitions: memory::array::<Option<Owned>>(self.logs.capacity()),
+            partitions: memory::array::<Option<OwnedLog>>(self.logs.capacity()),
             ..EngineMemory::default()
         };
         for owned in self.logs.iter().flatten() {

@@ -11,60 +11,62 @@
 //! | `mod.rs` | the outside: messages, the handle, the thread |
 //! | `tick.rs` | the loop: messages in, writes out |
 //! | `commit.rs` | what makes things durable: frames, syncs, and who waits for them |
-//! | `state.rs` | changes of values, in order with appends |
+//! | `kv.rs` | changes of values, in order with appends |
 //! | `checkpoint.rs` | when segments are synced though nobody waits |
 //! | `park.rs` | letting go of partitions that nobody uses |
-//! | `gather.rs` | records that come one by one, taken by the batch |
-//! | `seat.rs` | who runs it: its thread, a caller that waits for its answer, or the host |
+//! | `accumulator.rs` | records that come one by one, taken by the batch |
+//! | `runner.rs` | who runs it: its thread, a caller that waits for its answer, or the host |
 //!
 //! Nothing here is shared with another shard. A lone request is served at once: ticks have no timer,
 //! batches form by themselves while the one before is written.
 
+mod accumulator;
 mod checkpoint;
 mod commit;
 mod completion;
-mod cut;
-mod gather;
+mod journal_bypass;
+mod kv;
 mod lane;
 mod mailbox;
 mod memory;
 mod park;
-mod seat;
-mod spent;
+mod recycle;
+mod runner;
 mod spin;
-mod state;
-mod straight;
 mod tick;
+mod truncate;
 
+pub use accumulator::Receipt;
+pub(crate) use accumulator::{Accumulator, AccumulatorLimits, Pushed, Refused};
 pub(crate) use checkpoint::{Outstanding, OutstandingMax};
 pub(crate) use completion::{Answers, Promise, Reply, pending};
 pub use completion::{
     AppendInfo, Completion, CompletionQueue, CompletionSink, Durability, Pending,
 };
-pub use gather::Receipt;
-pub(crate) use gather::{Gather, GatherLimits, Pushed, Refused};
-pub(crate) use park::Rest;
-pub(crate) use seat::Asker;
-pub use seat::awaiting;
+pub(crate) use kv::ChangeRequest;
+pub(crate) use park::ParkProgress;
+pub(crate) use runner::WaitMode;
+pub use runner::awaiting;
 pub use spin::spin_until;
-pub(crate) use state::ChangeRequest;
 
 use crate::callback::EngineId;
+use crate::dir_fence::DirFence;
 use crate::error::{Error, Result};
 use crate::events::Events;
-use crate::io::{Alive, Clock, Lane, Waker, start_thread};
+use crate::io::{Clock, HealthProbe, Lane, Waker, start_thread};
 use crate::journal::FileMaker;
-use crate::log::{AppendRequest, Kept, Log, RetiredSegment, SharedSync, SwapOrder, SwapState};
+use crate::kv::Store;
+use crate::log::{
+    AppendRequest, Log, ParkedState, RetiredSegment, SharedSync, SwapRequest, SwapState,
+};
 use crate::memory::EngineMemory;
 use crate::offset::Offset;
-use crate::owner::Owner;
 use crate::producers::ProducerState;
-use crate::state::Store;
 use crate::sync::Mutex;
 use lane::LentLane;
 use mailbox::{Full, Sender, mailbox};
-use seat::Seat;
-use spent::Spent;
+use recycle::RecycleBin;
+use runner::ShardRunner;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -95,15 +97,15 @@ pub(crate) enum Message {
     Roll(Slot, Promise<Offset>),
     Producers(Slot, Promise<Vec<ProducerState>>),
     /// Takes a step of putting a compacted segment in the place of others.
-    Swap(Slot, SwapOrder, Promise<SwapState>),
+    Swap(Slot, SwapRequest, Promise<SwapState>),
     /// Syncs all sealed segments; the answer is the recovery point.
     SyncSealed(Slot, Promise<Offset>),
     /// Writes the checkpoint files.
     StorePoints(Promise<()>),
     /// Brings its files to where a clean close leaves them.
-    Rest(Slot, Promise<Rest>),
+    Rest(Slot, Promise<ParkProgress>),
     /// Lets go of a partition that nobody can reach; with whether its log may forget what a restart would.
-    Park(Slot, bool, Promise<Option<Kept>>),
+    Park(Slot, bool, Promise<Option<ParkedState>>),
     /// Writes what a close leaves of a partition; it is synced together with others.
     BeginClose(Slot, Promise<()>),
     /// Closes a partition, with what a sync shared with others said; the shard forgets it.
@@ -149,13 +151,13 @@ pub(crate) struct ShardHandle {
     waker: Arc<Waker>,
     inflight_bytes: Arc<AtomicU64>,
     inflight_bytes_max: u64,
-    spent: Arc<Spent>,
+    spent: Arc<RecycleBin>,
     gauges: Arc<Gauges>,
     state: Arc<Store>,
     outstanding: Arc<Outstanding>,
     unsynced_bytes_max: u64,
     thread: Mutex<Option<JoinHandle<()>>>,
-    seat: Arc<Seat>,
+    runner: Arc<ShardRunner>,
 }
 
 impl ShardHandle {
@@ -170,11 +172,16 @@ impl ShardHandle {
     }
 
     /// Sends a message and waits for its answer, which `pending` gets.
-    pub(crate) fn ask<T>(&self, asker: Asker, message: Message, pending: Pending<T>) -> Result<T> {
+    pub(crate) fn ask<T>(
+        &self,
+        wait_mode: WaitMode,
+        message: Message,
+        pending: Pending<T>,
+    ) -> Result<T> {
         let driving = self.begin_drive();
         match driving {
             Some(_) => self.take_here(message),
-            None => self.send_for(asker, message),
+            None => self.send_for(wait_mode, message),
         }
         self.wait(pending)
     }
@@ -188,14 +195,14 @@ impl ShardHandle {
 
     /// Queues a message; waits for room, which the shard always makes.
     pub(crate) fn send(&self, message: Message) {
-        self.send_for(Asker::GoesOn, message);
+        self.send_for(WaitMode::GoesOn, message);
     }
 
     /// As [`ShardHandle::send`]. If the asker waits, the message may be done when this returns.
-    pub(crate) fn send_for(&self, asker: Asker, mut message: Message) {
+    pub(crate) fn send_for(&self, wait_mode: WaitMode, mut message: Message) {
         let mut drove = false;
         loop {
-            match self.try_send(message, asker) {
+            match self.try_send(message, wait_mode) {
                 Ok(()) => break,
                 Err(Full(back)) => message = back,
             }
@@ -212,7 +219,7 @@ impl ShardHandle {
         if !self.engine.is_within() {
             return self.send(message);
         }
-        if let Err(Full(message)) = self.try_send(message, Asker::GoesOn) {
+        if let Err(Full(message)) = self.try_send(message, WaitMode::GoesOn) {
             let shard = Arc::clone(self);
             let send = move || shard.send(message);
             if let Err(error) = start_thread("loglane-send", send) {
@@ -223,12 +230,12 @@ impl ShardHandle {
     }
 
     /// Queues a message that others must not overtake; false if a callback would have to wait for room.
-    pub(crate) fn send_in_order(&self, asker: Asker, message: Message) -> bool {
+    pub(crate) fn send_in_order(&self, wait_mode: WaitMode, message: Message) -> bool {
         if !self.engine.is_within() {
-            self.send_for(asker, message);
+            self.send_for(wait_mode, message);
             return true;
         }
-        self.try_send(message, Asker::GoesOn).is_ok()
+        self.try_send(message, WaitMode::GoesOn).is_ok()
     }
 
     /// Has room made in a shard that is full: runs it, or waits a little while its thread does. True if
@@ -241,15 +248,19 @@ impl ShardHandle {
         drove
     }
 
-    fn try_send(&self, message: Message, asker: Asker) -> std::result::Result<(), Full<Message>> {
-        let message = match asker {
-            Asker::GoesOn => message,
-            Asker::Waits => match self.do_here(message) {
+    fn try_send(
+        &self,
+        message: Message,
+        wait_mode: WaitMode,
+    ) -> std::result::Result<(), Full<Message>> {
+        let message = match wait_mode {
+            WaitMode::GoesOn => message,
+            WaitMode::Waits => match self.do_here(message) {
                 Ok(()) => return Ok(()),
                 Err(back) => back,
             },
         };
-        if self.sender.send(message)? && !self.seat.wake() {
+        if self.sender.send(message)? && !self.runner.wake() {
             self.waker.wake();
         }
         Ok(())
@@ -260,13 +271,13 @@ impl ShardHandle {
         &self,
         slot: Slot,
         request: AppendRequest<AppendReply>,
-        asker: Asker,
+        wait_mode: WaitMode,
     ) -> std::result::Result<(), AppendRequest<AppendReply>> {
         let bytes = request.reply.bytes;
         if !self.reserve(bytes) {
             return Err(request);
         }
-        match self.try_send(Message::Append(slot, request), asker) {
+        match self.try_send(Message::Append(slot, request), wait_mode) {
             Ok(()) => Ok(()),
             Err(Full(Message::Append(_, request))) => {
                 self.inflight_bytes.fetch_sub(bytes, Ordering::AcqRel);
@@ -286,7 +297,7 @@ impl ShardHandle {
         if !self.reserve(bytes) {
             return Err(requests);
         }
-        match self.try_send(Message::Appends(slot, requests), Asker::GoesOn) {
+        match self.try_send(Message::Appends(slot, requests), WaitMode::GoesOn) {
             Ok(()) => Ok(()),
             Err(Full(Message::Appends(_, requests))) => {
                 self.inflight_bytes.fetch_sub(bytes, Ordering::AcqRel);
@@ -313,7 +324,7 @@ impl ShardHandle {
         &self,
         slot: Option<Slot>,
         request: ChangeRequest,
-        asker: Asker,
+        wait_mode: WaitMode,
     ) -> bool {
         while !self.reserve(request.bytes) {
             if self.engine.is_within() {
@@ -324,7 +335,7 @@ impl ShardHandle {
             }
         }
         let bytes = request.bytes;
-        let sent = self.send_in_order(asker, Message::Change(slot, request));
+        let sent = self.send_in_order(wait_mode, Message::Change(slot, request));
         if !sent {
             self.inflight_bytes.fetch_sub(bytes, Ordering::AcqRel);
         }
@@ -369,7 +380,7 @@ impl ShardHandle {
             }
         }
         // A shard that callers run knows, through what it calls, its own handle.
-        if let Some(mut shard) = self.seat.take() {
+        if let Some(mut shard) = self.runner.take() {
             shard.commit.end_growth();
         }
     }
@@ -410,13 +421,13 @@ pub(crate) struct Setup {
     /// Journals of earlier sessions are there, which a crash would replay.
     pub(crate) old_journals: Arc<AtomicBool>,
     /// Tells whether syncs can be believed.
-    pub(crate) alive: Alive,
+    pub(crate) alive: HealthProbe,
     /// The values of the directory.
     pub(crate) state: Arc<Store>,
     /// Where it is told what happens.
     pub(crate) events: Arc<Events>,
     /// Tells whether the directory is still the engine's.
-    pub(crate) owner: Arc<Owner>,
+    pub(crate) owner: Arc<DirFence>,
     /// Whose shard it is.
     pub(crate) engine: EngineId,
     pub(crate) retired: RetiredSink,
@@ -431,7 +442,7 @@ pub(crate) fn build(setup: Setup) -> ShardHandle {
     let (sender, receiver) = mailbox(setup.mailbox_requests_max);
     let waker = setup.lane.waker();
     let inflight_bytes = Arc::new(AtomicU64::new(0));
-    let spent = Arc::new(Spent::default());
+    let spent = Arc::new(RecycleBin::default());
     let gauges = Arc::new(Gauges::default());
     let (engine, state) = (setup.engine, Arc::clone(&setup.state));
     let (inflight_bytes_max, max) = (setup.inflight_bytes_max, setup.outstanding_max);
@@ -450,18 +461,18 @@ pub(crate) fn build(setup: Setup) -> ShardHandle {
         outstanding,
         unsynced_bytes_max: max.unsynced_bytes,
         thread: Mutex::new(None),
-        seat: Arc::new(Seat::new(Shard::new(setup, receiver, bytes, used, told))),
+        runner: Arc::new(ShardRunner::new(Shard::new(setup, receiver, bytes, used, told))),
     }
 }
 
 /// Gives a shard a thread of its own.
 pub(crate) fn spawn(number: u32, handle: &ShardHandle) -> std::io::Result<()> {
-    let Some(mut shard) = handle.seat.take() else { return Ok(()) };
-    let seat = Arc::clone(&handle.seat);
+    let Some(mut shard) = handle.runner.take() else { return Ok(()) };
+    let runner = Arc::clone(&handle.runner);
     let run = move || {
-        seat.begin();
+        runner.begin();
         shard.commit.lane = Box::new(LentLane::new(shard.commit.lane));
-        shard.run(&seat);
+        shard.run(&runner);
     };
     let thread = start_thread(&format!("loglane-{number}"), run)?;
     *handle.thread.lock() = Some(thread);

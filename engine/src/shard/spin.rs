@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 const SPIN: Duration = Duration::from_micros(80);
 
 /// Looks between two looks at the clock.
-const LOOKS: u32 = 8;
+const SPINS_PER_CLOCK_READ: u32 = 8;
 
 /// So many times in a row in vain, and it is left alone: the disk takes longer.
 const TRIES: u32 = 4;
 
 /// Now and then it is tried again: it may be another disk, or another work.
-const TRY_AGAIN: u32 = 32;
+const RETRY_PERIOD: u32 = 32;
 
 thread_local! {
     /// Times in a row that this thread has looked around in vain, or left it alone.
@@ -54,20 +54,20 @@ pub fn spin_until(done: impl Fn() -> bool) {
         return;
     }
     let in_vain = IN_VAIN.get();
-    let tries = in_vain < TRIES || in_vain.is_multiple_of(TRY_AGAIN);
-    let came = tries && look_around(done);
+    let tries = in_vain < TRIES || in_vain.is_multiple_of(RETRY_PERIOD);
+    let came = tries && spin(done);
     IN_VAIN.set(if came { 0 } else { in_vain.wrapping_add(1) });
 }
 
 /// True if it came; also if others need the core, which is not in vain.
-fn look_around(done: impl Fn() -> bool) -> bool {
+fn spin(done: impl Fn() -> bool) -> bool {
     let start = Instant::now();
     let _awake = Awake::new();
     while AWAKE.load(Ordering::Relaxed) <= cores() {
         if start.elapsed() >= SPIN {
             return false;
         }
-        for _ in 0..LOOKS {
+        for _ in 0..SPINS_PER_CLOCK_READ {
             if done() {
                 return true;
             }

@@ -3,23 +3,23 @@
 #![forbid(unsafe_code)]
 
 use super::checkpoint::Checkpoints;
-use super::commit::{Owned, Waiter, WaiterKind, fail_waiters};
+use super::commit::{OwnedLog, Waiter, WaiterKind, fail_waiters};
+use super::kv::KvChanges;
 use super::mailbox::Receiver;
-use super::seat::Seat;
-use super::spent::Spent;
+use super::recycle::RecycleBin;
+use super::runner::ShardRunner;
 use super::spin::Awake;
-use super::state::States;
 use super::{
     Answers, AppendInfo, AppendReply, Durability, Gauges, Message, Promise, Reply, RetiredSink,
     Setup, Slot, StoreRecoveryPoints, closed,
 };
+use crate::dir_fence::DirFence;
 use crate::error::Result;
 use crate::events::Events;
 use crate::io::Clock;
 use crate::journal::{Ahead, Availability, Committer, Reaped, Sink};
 use crate::log::{AppendRequest, Log, Staged, Staging, WriteOutcome};
 use crate::offset::Offset;
-use crate::owner::Owner;
 use crate::planted::{Bug, planted};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -31,7 +31,7 @@ const TICK_REQUESTS: usize = 2048;
 
 /// Looks for one more append before a frame goes off: about as long as a caller that sends to one
 /// partition after the other needs between two of them.
-const BURST_LOOKS: u32 = 60;
+const BURST_POLLS: u32 = 60;
 
 /// Turns an idle shard looks around before it sleeps: a futex wake costs 13 µs, a spin 0.2 µs.
 const IDLE_SPINS: u32 = 200;
@@ -53,7 +53,7 @@ pub(crate) struct Shard {
     pub(super) receiver: Receiver<Message>,
     pub(super) commit: Committer,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) logs: Vec<Option<Owned>>,
+    pub(super) logs: Vec<Option<OwnedLog>>,
     /// Partitions with appends, or changes of values, that are not written.
     pub(super) dirty: Vec<Slot>,
     /// Bytes in them that somebody wants on disk.
@@ -72,13 +72,13 @@ pub(crate) struct Shard {
     /// Scratch space for what comes back from the disk.
     pub(super) reaped: Reaped,
     pub(super) checkpoints: Checkpoints,
-    pub(super) states: States,
+    pub(super) states: KvChanges,
     pub(super) old_journals: Arc<AtomicBool>,
     pub(super) inflight_bytes: Arc<AtomicU64>,
-    pub(super) spent: Arc<Spent>,
+    pub(super) spent: Arc<RecycleBin>,
     gauges: Arc<Gauges>,
     pub(super) events: Arc<Events>,
-    pub(super) owner: Arc<Owner>,
+    pub(super) owner: Arc<DirFence>,
     retired: RetiredSink,
     pub(super) store_recovery_points: StoreRecoveryPoints,
     stopping: bool,
@@ -92,7 +92,7 @@ impl Shard {
         setup: Setup,
         receiver: Receiver<Message>,
         inflight_bytes: Arc<AtomicU64>,
-        spent: Arc<Spent>,
+        spent: Arc<RecycleBin>,
         gauges: Arc<Gauges>,
     ) -> Shard {
         let now = setup.clock.monotonic();
@@ -118,7 +118,7 @@ impl Shard {
                 setup.checkpoint_interval,
                 now,
             ),
-            states: States::new(setup.state),
+            states: KvChanges::new(setup.state),
             old_journals: setup.old_journals,
             inflight_bytes,
             spent,
@@ -132,7 +132,7 @@ impl Shard {
     }
 
     /// Runs until it is told to stop.
-    pub(super) fn run(self: Box<Shard>, seat: &Seat) {
+    pub(super) fn run(self: Box<Shard>, runner: &ShardRunner) {
         let mut shard = self;
         let mut idle = 0;
         let mut awake = Awake::new();
@@ -145,13 +145,13 @@ impl Shard {
                 idle += 1;
                 // Not a spin: it would keep the kernel worker that completes a frame from its core.
                 std::thread::yield_now();
-            } else if in_flight == 0 && idle < IDLE_SPINS && !seat.is_wanted() {
+            } else if in_flight == 0 && idle < IDLE_SPINS && !runner.is_wanted() {
                 idle += 1;
                 std::hint::spin_loop();
             } else {
                 idle = 0;
                 drop(awake);
-                shard = seat.sleep(shard, SLEEP_MAX);
+                shard = runner.sleep(shard, SLEEP_MAX);
                 awake = Awake::new();
             }
         }
@@ -204,7 +204,7 @@ impl Shard {
             if let Some(message) = self.receiver.take() {
                 (taken, looks) = (taken + message.requests(), 0);
                 self.handle(message);
-            } else if taken > 0 && self.for_disk_bytes > 0 && looks < BURST_LOOKS {
+            } else if taken > 0 && self.for_disk_bytes > 0 && looks < BURST_POLLS {
                 looks += 1;
                 std::hint::spin_loop();
             } else {
@@ -222,7 +222,7 @@ impl Shard {
             }
             self.receiver.awake();
         }
-        self.checkpoints.look_at_clock();
+        self.checkpoints.check_interval();
     }
 
     fn tell(&self) {
@@ -305,7 +305,7 @@ impl Shard {
         if self.logs.len() <= slot {
             self.logs.resize_with(slot + 1, || None);
         }
-        let mut owned = Owned::new(log);
+        let mut owned = OwnedLog::new(log);
         self.checkpoints.count(&mut owned);
         if let Some(place) = self.logs.get_mut(slot) {
             *place = Some(owned);
@@ -394,7 +394,7 @@ impl Shard {
     pub(super) fn write_dirty(&mut self, now: bool) {
         if !self.dirty.is_empty() {
             // Before the writes: another program may have its records where they would go.
-            self.look_at_owner();
+            self.check_dir_fence();
         }
         if self.write_commits(now) && self.dirty.is_empty() {
             self.commit.submit();
@@ -406,7 +406,7 @@ impl Shard {
         if dirty.iter().any(|slot| self.is_for_disk(*slot)) {
             self.commit.grow();
         }
-        let gathers = self.commit.should_gather(self.for_disk_bytes);
+        let gathers = self.commit.should_accumulate(self.for_disk_bytes);
         dirty.retain(|slot| {
             if !self.is_for_disk(*slot) {
                 return true;
@@ -435,7 +435,7 @@ impl Shard {
 
     /// Whether the journal takes a frame now.
     pub(super) fn journal_for_frame(&self) -> Availability {
-        match self.commit.should_gather(self.for_disk_bytes) {
+        match self.commit.should_accumulate(self.for_disk_bytes) {
             true => Availability::Busy,
             false => self.commit.journal.availability(),
         }
@@ -453,7 +453,7 @@ impl Shard {
             return self.dirty.push(slot);
         }
         // Changes of values keep their place among the appends.
-        let has_changes = |owned: &Owned| !owned.changes.is_empty() || !owned.changed.is_empty();
+        let has_changes = |owned: &OwnedLog| !owned.changes.is_empty() || !owned.changed.is_empty();
         let owned = self.logs.get(slot).and_then(Option::as_ref);
         let files_max = match now || owned.is_none_or(has_changes) {
             true => usize::MAX,
@@ -466,8 +466,10 @@ impl Shard {
         }
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
         let durable = owned.queue.iter().filter(|request| is_durable(request));
-        owned.straight.on_appends(durable.map(|request| request.reply.bytes), owned.waiters.len());
-        let ready = ready && !owned.straight.is_on();
+        owned
+            .journal_bypass
+            .on_appends(durable.map(|request| request.reply.bytes), owned.waiters.len());
+        let ready = ready && !owned.journal_bypass.is_on();
         let mut sink = Sink { commit: &mut self.commit, owner: slot };
         let ahead: Option<&mut dyn Ahead> = if ready { Some(&mut sink) } else { None };
         let for_disk_bytes = &mut self.for_disk_bytes;
@@ -562,7 +564,7 @@ impl Shard {
         };
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
         // The sync that straight appends wait for writes these pages.
-        let is_synced_soon = owned.straight.is_on() && !owned.waiters.is_empty();
+        let is_synced_soon = owned.journal_bypass.is_on() && !owned.waiters.is_empty();
         if let Some((file, position, length)) = owned.log.take_writeback(length_max)
             && !is_synced_soon
         {
@@ -602,7 +604,7 @@ impl Shard {
     }
 
     /// Takes a partition out of the shard's books.
-    pub(super) fn take_owned(&mut self, slot: Slot) -> Option<Owned> {
+    pub(super) fn take_owned(&mut self, slot: Slot) -> Option<OwnedLog> {
         let mut owned = self.logs.get_mut(slot).and_then(Option::take)?;
         self.checkpoints.discount(&mut owned);
         self.states.forget(slot);

@@ -6,7 +6,7 @@
 #![forbid(unsafe_code)]
 
 use super::views::seeds;
-use crate::backup::{self, Answer, Kind};
+use crate::backup::{self, Kind, SnapshotResponse};
 use crate::config::Config;
 use crate::engine::{Engine, Threads};
 use crate::format::{BatchBuilder, Batches, Codec};
@@ -293,12 +293,12 @@ fn copy(
     kind: Kind,
 ) -> crate::Result<Branched> {
     let snapshots = |_| loop {
-        let Some((shared, turns)) = writer else { return Ok(Answer::NoResponder) };
+        let Some((shared, turns)) = writer else { return Ok(SnapshotResponse::NoResponder) };
         let engine = shared.lock().engine.clone();
         match engine {
-            None if !shared.lock().is_closing => return Ok(Answer::NoResponder),
+            None if !shared.lock().is_closing => return Ok(SnapshotResponse::NoResponder),
             Some(engine) if engine.can_snapshot() => {
-                return Turns::at_once(|| engine.snapshot()).map(Answer::Snapshot);
+                return Turns::at_once(|| engine.snapshot()).map(SnapshotResponse::Snapshot);
             }
             _ => turns.yield_now(),
         }

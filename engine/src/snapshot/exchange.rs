@@ -15,7 +15,7 @@
 
 use super::DirSnapshot;
 use crate::error::{Error, Result};
-use crate::held::{is_range_locked, share_byte};
+use crate::file_locks::{is_range_locked, share_byte};
 use crate::io::{Disk, FileRef, OpenMode};
 use std::io;
 use std::ops::Range;

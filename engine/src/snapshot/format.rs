@@ -35,7 +35,7 @@ impl DirSnapshot {
                     let LogBounds { log_start, last_stable, high_watermark, log_end, .. } = log;
                     let id = log.topic_id.map_or_else(|| NONE.to_owned(), topic_id_text);
                     let stated =
-                        log.stated_start.map_or_else(|| NONE.to_owned(), |at| at.to_string());
+                        log.remote_start.map_or_else(|| NONE.to_owned(), |at| at.to_string());
                     let offsets = format_args!("{log_start} {last_stable} {high_watermark}");
                     writeln!(
                         text,
@@ -92,7 +92,7 @@ impl DirSnapshot {
             ["log", name, id, stated, log_start, last_stable, high_watermark, log_end, at_open] => {
                 let bounds = LogBounds {
                     topic_id: if id == NONE { None } else { Some(parse_topic_id(id)?) },
-                    stated_start: if stated == NONE { None } else { Some(stated.parse().ok()?) },
+                    remote_start: if stated == NONE { None } else { Some(stated.parse().ok()?) },
                     log_start: log_start.parse().ok()?,
                     last_stable: last_stable.parse().ok()?,
                     high_watermark: high_watermark.parse().ok()?,
@@ -126,7 +126,7 @@ mod tests {
         let bounds = |topic_id: Option<Uuid>| {
             Some(LogBounds {
                 topic_id,
-                stated_start: topic_id.map(|_| 0),
+                remote_start: topic_id.map(|_| 0),
                 log_start: 1,
                 last_stable: 2,
                 high_watermark: 3,

@@ -44,8 +44,8 @@ pub(crate) struct DirSnapshot {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LogBounds {
     pub(crate) topic_id: Option<Uuid>,
-    /// Where the log begins in a remote store (`log/stated.rs`).
-    pub(crate) stated_start: Option<i64>,
+    /// Where the log begins in a remote store (`log/remote_start.rs`).
+    pub(crate) remote_start: Option<i64>,
     pub(crate) log_start: i64,
     pub(crate) last_stable: i64,
     pub(crate) high_watermark: i64,

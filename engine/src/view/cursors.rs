@@ -4,7 +4,7 @@
 
 use super::View;
 use crate::error::Result;
-use crate::state::{self, Cursor, Handover, Scope, StateDamage, partition_of};
+use crate::kv::{self, Cursor, Handover, Scope, StateDamage, partition_of};
 use crate::topic::TopicPartition;
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ impl View {
     /// [`crate::Error::Format`] for a state file of another version, [`crate::Error::Io`].
     pub fn cursors(&self) -> Result<BTreeMap<String, BTreeMap<TopicPartition, Cursor>>> {
         let source = &self.source;
-        let around = source.around()?;
-        let (values, _) = state::read(source.disk.as_ref(), &source.dir, &around.replay.states)?;
+        let dir_state = source.dir_state()?;
+        let (values, _) = kv::read(source.disk.as_ref(), &source.dir, &dir_state.replay.states)?;
         let mut groups = BTreeMap::new();
         for group in values.groups() {
             let mut cursors = BTreeMap::new();
@@ -44,8 +44,8 @@ impl View {
     #[doc(hidden)]
     pub fn handover(&self) -> Result<Handover> {
         let source = &self.source;
-        let around = source.around()?;
-        let (values, _) = state::read(source.disk.as_ref(), &source.dir, &around.replay.states)?;
+        let dir_state = source.dir_state()?;
+        let (values, _) = kv::read(source.disk.as_ref(), &source.dir, &dir_state.replay.states)?;
         Ok(Handover::of(values.to_hand_over(), |_, _| true))
     }
 
@@ -54,6 +54,6 @@ impl View {
     /// # Errors
     /// As [`View::cursors`].
     pub fn state_damage(&self) -> Result<Vec<StateDamage>> {
-        Ok(state::read(self.source.disk.as_ref(), &self.source.dir, &[])?.1)
+        Ok(kv::read(self.source.disk.as_ref(), &self.source.dir, &[])?.1)
     }
 }

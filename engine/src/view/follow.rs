@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::look::{Seen, Source};
 use super::overlay::{Overlay, is_passing};
+use super::snapshot::{LogSnapshot, Source};
 use crate::error::{Error, Result};
 use crate::io::EntryKind;
 use crate::log::{ActiveSegment, LogShared};
@@ -89,7 +89,7 @@ impl Follow {
     }
 }
 
-impl Seen {
+impl LogSnapshot {
     /// Takes in what was written since the look. False if another look has to be taken.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Seen, Source};
+use super::{LogSnapshot, Source};
 use crate::error::{Error, Result};
 use crate::offset::Offset;
 use crate::recovery::Mode;
@@ -48,23 +48,23 @@ impl NextOpens {
 }
 
 fn next_open(source: &Source, name: &TopicPartition, full: &Path) -> Result<NextOpen> {
-    Ok(told_by(&*source.look(name, full, None)?, source, name))
+    Ok(told_by(&*source.snapshot(name, full, None)?, source, name))
 }
 
 /// What was seen of a partition, with the checkpoints of that moment: later ones may tell of records that came since.
-fn told_by(seen: &Seen, source: &Source, name: &TopicPartition) -> NextOpen {
-    let around = &seen.around;
-    let checkpoints = around.checkpoints(name);
+fn told_by(seen: &LogSnapshot, source: &Source, name: &TopicPartition) -> NextOpen {
+    let dir_state = &seen.dir_state;
+    let checkpoints = dir_state.checkpoints(name);
     let segments = seen.shared.segments.load();
     let bases = segments.iter().map(|segment| segment.base_offset());
     let walked = bases.rev().find(|base| *base <= checkpoints.recovery_point).unwrap_or(0);
     NextOpen {
         is_compacted: seen.is_compacted,
-        recovers_from: (around.mode == Mode::Crashed).then_some(walked),
+        recovers_from: (dir_state.mode == Mode::Crashed).then_some(walked),
         log_end: Offset(seen.shared.offsets.log_end()),
         damaged: seen.shared.damaged_ranges(),
         synced: Some(checkpoints.recovery_point)
-            .filter(|_| around.hosted.is_none() && !(source.is_live)()),
+            .filter(|_| dir_state.hosted.is_none() && !(source.is_live)()),
     }
 }
 
@@ -83,7 +83,7 @@ mod tests {
         let mut next_opens = NextOpens::default();
         let mut look = |number: u32| {
             next_opens.of(&dir.path().join(format!("t-{number}"))).unwrap();
-            next_opens.source.as_ref().unwrap().around().unwrap()
+            next_opens.source.as_ref().unwrap().dir_state().unwrap()
         };
         let (first, second) = (look(0), look(1));
         assert!(Arc::ptr_eq(&first, &second));
@@ -104,7 +104,7 @@ mod tests {
         append();
         let source = Source::on_disk(dir.path().to_owned()).unwrap();
         let name = TopicPartition::new("t", 0).unwrap();
-        let seen = source.look(&name, &dir.path().join("t-0"), None).unwrap();
+        let seen = source.snapshot(&name, &dir.path().join("t-0"), None).unwrap();
         append();
         let found = told_by(&seen, &source, &name);
         assert_eq!((found.log_end, found.synced), (Offset(1), Some(1)));

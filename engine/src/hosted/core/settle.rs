@@ -2,13 +2,13 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::{Cutting, LogPlace};
-use super::{Core, Taken, open_segment, segments_of};
+use super::super::{LogPlace, TruncationState};
+use super::{Core, JournalProgress, open_segment, segments_of};
 use crate::checkpoint;
 use crate::error::{Error, Result};
 use crate::hosts::{SYNCED, being_cut, forget_registration, remove_synced};
 use crate::io::{self, OpenMode};
-use crate::journal::{self, EntryKind, Stretch, session_of};
+use crate::journal::{self, EntryKind, EntryRef, session_of};
 use crate::offset::Offset;
 use crate::planted::{Bug, planted};
 use crate::segment::names;
@@ -21,16 +21,16 @@ impl Core {
     /// A log is going to be truncated or reset, or was: syncs it as it is, and undoes in the journal all it
     /// had of it. Before the host touches its files this leaves nothing that a restart could put beside what
     /// it makes of them; after it, nothing that was there before can come back behind what is appended next.
-    pub(super) fn cut(&mut self, number: usize) -> Result<Taken> {
-        let Some(log) = self.logs.get_mut(&number) else { return Ok(Taken::All) };
+    pub(super) fn cut(&mut self, number: usize) -> Result<JournalProgress> {
+        let Some(log) = self.logs.get_mut(&number) else { return Ok(JournalProgress::All) };
         if log.sync.is_some() {
-            return Ok(Taken::Later);
+            return Ok(JournalProgress::Later);
         }
         if self.commit.journal.in_flight() > 0 || self.commit.journal.has_open_frame() {
             // Their marks are of offsets that other records may get.
             self.submit();
             self.draining = true;
-            return Ok(Taken::Later);
+            return Ok(JournalProgress::Later);
         }
         let (end, folder, asked, log_end, from) = {
             let mut told = log.state.told();
@@ -38,8 +38,8 @@ impl Core {
                 told.cut.take().map_or(told.end.segment_base, |cut| cut.min(told.end.segment_base));
             told.rolled.clear();
             let (asked, log_end) = match told.cutting {
-                Cutting::Asked(offset) => (true, offset.min(told.end.offset)),
-                Cutting::No | Cutting::Done => (false, told.end.offset),
+                TruncationState::Asked(offset) => (true, offset.min(told.end.offset)),
+                TruncationState::No | TruncationState::Done => (false, told.end.offset),
             };
             (
                 told.end,
@@ -57,7 +57,7 @@ impl Core {
         if !log.files.contains_key(&end.segment_base.0) {
             self.lost_sight = true;
             log.state.told().cut.get_or_insert(from);
-            return Ok(Taken::Later);
+            return Ok(JournalProgress::Later);
         }
         if !planted(Bug::HostedCutUnsynced) {
             for (base, file) in &log.files {
@@ -71,7 +71,7 @@ impl Core {
         log.says_cut = stated < 0;
         self.stated.insert(log.state.name.clone(), stated);
         checkpoint::write_offsets(self.disk.as_ref(), &self.dir.join(SYNCED), &self.stated)?;
-        let stretch = Stretch {
+        let stretch = EntryRef {
             kind: EntryKind::Cut,
             partition: &log.state.name,
             topic_id: log.topic_id,
@@ -83,9 +83,9 @@ impl Core {
         if !self.commit.journal.add(number, &stretch, &[]) {
             // All that it holds of this log is synced or cut away, and need not keep a file from use.
             log.synced = LogPlace { offset: Offset(i64::MAX), ..end };
-            self.commit.look_again();
+            self.commit.note_progress();
             log.state.told().cut.get_or_insert(from);
-            return Ok(Taken::Later);
+            return Ok(JournalProgress::Later);
         }
         self.shared.counts.cuts.fetch_add(1, Ordering::Relaxed);
         log.asked = asked;
@@ -96,7 +96,7 @@ impl Core {
         log.in_frames.push_back(end);
         self.submit();
         // Bytes may have come behind it.
-        Ok(Taken::Later)
+        Ok(JournalProgress::Later)
     }
 
     /// The host is done: what is only in the journal goes to the segments, and the journal goes.
@@ -122,14 +122,14 @@ impl Core {
                 self.disk.sync_dir(&folder).map_err(|e| Error::io("sync", &folder, e))?;
             }
         }
-        self.commit.check_alive().map_err(|e| Error::io("sync", &self.dir, e))?;
+        self.commit.check_fs_health().map_err(|e| Error::io("sync", &self.dir, e))?;
         let disk = self.disk.as_ref();
         let entries = disk.list(&self.dir).map_err(|e| Error::io("list", &self.dir, e))?;
         let ours = |name: &str| session_of(name) == Some(self.session.number);
         let paths: Vec<PathBuf> =
             entries.iter().filter(|e| ours(&e.name)).map(|e| self.dir.join(&e.name)).collect();
         journal::remove(disk, &self.dir, &paths)?;
-        io::remove_alive(disk, &self.dir)
+        io::remove_health_probes(disk, &self.dir)
             .map_err(|e| Error::io("remove files in", &self.dir, e))?;
         if self.marks_clean {
             checkpoint::write_clean_shutdown(disk, &self.dir, -1)?;

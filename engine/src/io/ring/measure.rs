@@ -136,7 +136,7 @@ fn advance(position: &mut u64, bytes: usize) -> u64 {
 }
 
 /// One way of writing durably, with the times its rounds took.
-struct Way {
+struct WriteMethod {
     name: &'static str,
     lane: Option<(RingLane, Vec<Buffer>)>,
     yields: bool,
@@ -144,8 +144,13 @@ struct Way {
     rounds: Vec<Duration>,
 }
 
-impl Way {
-    fn on_ring(name: &'static str, builder: usize, registered: bool, load: (usize, usize)) -> Way {
+impl WriteMethod {
+    fn on_ring(
+        name: &'static str,
+        builder: usize,
+        registered: bool,
+        load: (usize, usize),
+    ) -> WriteMethod {
         let mut lane = RingLane::on(builders()[builder].build(RING_ENTRIES).unwrap()).unwrap();
         let mut buffers = if registered {
             lane.buffers(u16::try_from(load.1).unwrap(), load.0)
@@ -157,7 +162,7 @@ impl Way {
             buffer.extend_from_slice(&vec![2; load.0]);
         }
         let yields = !name.contains("no yield");
-        Way { name, lane: Some((lane, buffers)), yields, position: 0, rounds: Vec::new() }
+        WriteMethod { name, lane: Some((lane, buffers)), yields, position: 0, rounds: Vec::new() }
     }
 
     fn round(&mut self, file: &FileRef, bare: &FileRef, bytes: usize) {
@@ -208,16 +213,21 @@ fn measure_durable_writes() {
     let bare = plain::open_durable(&dir.path().join("recycled")).unwrap();
     for load in LOADS {
         assert!(load.0.is_multiple_of(BLOCK_BYTES));
-        let bare_loop =
-            Way { name: "bare loop", lane: None, yields: false, position: 0, rounds: Vec::new() };
+        let bare_loop = WriteMethod {
+            name: "bare loop",
+            lane: None,
+            yields: false,
+            position: 0,
+            rounds: Vec::new(),
+        };
         let mut ways = vec![
             bare_loop,
-            Way::on_ring("defer, registered", 0, true, load),
-            Way::on_ring("defer, plain", 0, false, load),
-            Way::on_ring("coop, registered", 1, true, load),
-            Way::on_ring("coop, plain", 1, false, load),
-            Way::on_ring("plainest, registered", 2, true, load),
-            Way::on_ring("defer, registered, no yield", 0, true, load),
+            WriteMethod::on_ring("defer, registered", 0, true, load),
+            WriteMethod::on_ring("defer, plain", 0, false, load),
+            WriteMethod::on_ring("coop, registered", 1, true, load),
+            WriteMethod::on_ring("coop, plain", 1, false, load),
+            WriteMethod::on_ring("plainest, registered", 2, true, load),
+            WriteMethod::on_ring("defer, registered, no yield", 0, true, load),
         ];
         for round in 0..ROUNDS {
             // Seven is prime: with strides of one to six, nobody always follows the same one.
@@ -248,8 +258,8 @@ fn measure_handing_over_writes() {
     let file = recycled(&*disk, dir.path());
     for bytes in [20 << 10, 64 << 10, 512 << 10] {
         let mut ways = [
-            (Way::on_ring("registered", 0, true, (bytes, 1)), Vec::new()),
-            (Way::on_ring("plain", 0, false, (bytes, 1)), Vec::new()),
+            (WriteMethod::on_ring("registered", 0, true, (bytes, 1)), Vec::new()),
+            (WriteMethod::on_ring("plain", 0, false, (bytes, 1)), Vec::new()),
         ];
         for round in 0..2_000 {
             let (way, times) = &mut ways[round % 2];

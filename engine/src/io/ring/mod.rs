@@ -95,11 +95,11 @@ pub(super) struct RingLane {
     others_in_kernel: usize,
     finished: Vec<Done>,
     waker: Arc<Waker>,
-    state: State,
+    state: RingState,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
+enum RingState {
     /// No thread has used it yet.
     Disabled,
     Running,
@@ -131,21 +131,21 @@ impl RingLane {
             others_in_kernel: 0,
             finished: Vec::new(),
             waker,
-            state: State::Disabled,
+            state: RingState::Disabled,
         })
     }
 
     /// Makes this thread the issuer, if none is. False if the lane is broken.
     fn enable(&mut self) -> bool {
-        if self.state == State::Disabled {
+        if self.state == RingState::Disabled {
             match self.ring.submitter().register_enable_rings() {
-                Ok(()) => self.state = State::Running,
+                Ok(()) => self.state = RingState::Running,
                 Err(e) => self.break_with(&e),
             }
             // Since 5.15; without it there are more workers than are of use, no more than that.
             let _ = self.ring.submitter().register_iowq_max_workers(&mut [SYNC_WORKERS_MAX, 0]);
         }
-        self.state == State::Running
+        self.state == RingState::Running
     }
 
     /// Moves work from the backlogs to the submission queue: writes first, and others only as many as
@@ -229,7 +229,7 @@ impl RingLane {
             self.fill();
             self.enter(0);
         }
-        if self.state == State::Running {
+        if self.state == RingState::Running {
             self.collect();
         }
     }
@@ -237,7 +237,7 @@ impl RingLane {
     /// Gives up the ring: all that is pending has failed, for all anyone can tell.
     fn break_with(&mut self, e: &io::Error) {
         let errno = e.raw_os_error().unwrap_or(libc::EIO);
-        self.state = State::Broken(errno);
+        self.state = RingState::Broken(errno);
         tracing::error!("the io_uring of a shard failed, so what it was doing did too: {e}");
         let failure = || Err(io::Error::from_raw_os_error(errno));
         // The kernel holds references of its own to the files of what it has taken, and may yet read
@@ -294,7 +294,7 @@ impl Lane for RingLane {
     fn submit(&mut self, op: Op, token: u64) {
         let slot = Slot::new(op, token);
         match self.state {
-            State::Broken(errno) => {
+            RingState::Broken(errno) => {
                 self.finished.push(slot.done(Err(io::Error::from_raw_os_error(errno))));
             }
             _ if slot.is_write() => self.writes.push_back(slot),
@@ -311,7 +311,7 @@ impl Lane for RingLane {
         self.turn();
         if self.finished.is_empty() {
             // Failures are reported first; then there is nothing to sleep on any more.
-            if let State::Broken(errno) = self.state {
+            if let RingState::Broken(errno) = self.state {
                 return Err(io::Error::from_raw_os_error(errno));
             }
             if self.must_retry() {
@@ -330,14 +330,15 @@ impl Lane for RingLane {
     }
 
     fn pending(&self) -> usize {
-        let in_kernel = if matches!(self.state, State::Broken(_)) { 0 } else { self.in_kernel() };
+        let in_kernel =
+            if matches!(self.state, RingState::Broken(_)) { 0 } else { self.in_kernel() };
         in_kernel + self.writes.len() + self.others.len() + self.finished.len()
     }
 
     fn would_wait(&mut self) -> bool {
         self.turn();
         // A wake not yet consumed shows in the descriptor itself.
-        self.state == State::Running && self.finished.is_empty() && !self.must_retry()
+        self.state == RingState::Running && self.finished.is_empty() && !self.must_retry()
     }
 
     fn fd(&self) -> Option<BorrowedFd<'_>> {
@@ -351,9 +352,9 @@ impl Drop for RingLane {
     /// wait: then operations may finish later, on references the kernel holds itself and on buffers
     /// that are leaked.
     fn drop(&mut self) {
-        while self.state == State::Running && self.in_kernel() > 0 {
+        while self.state == RingState::Running && self.in_kernel() > 0 {
             self.enter(1);
-            if self.state == State::Running {
+            if self.state == RingState::Running {
                 // What must be asked for again is put back, and not asked for.
                 self.collect();
             }

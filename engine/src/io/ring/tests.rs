@@ -271,6 +271,6 @@ fn a_reap_with_nothing_to_take_makes_no_system_call() {
         for _ in 0..1_000 {
             lane.reap(&mut done);
         }
-        assert_eq!(lane.state, State::Running);
+        assert_eq!(lane.state, RingState::Running);
     });
 }

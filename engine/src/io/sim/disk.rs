@@ -105,8 +105,8 @@ impl Disk for SimDisk {
         let path = text(path)?;
         let mut state = self.shared.lock();
         let subject = Subject::Path(path.into());
-        let fate = state.enter(self.epoch, Call::RemoveDirAll, subject, 0, 0);
-        let (mut budget, errno) = match error(fate)? {
+        let outcome = state.enter(self.epoch, Call::RemoveDirAll, subject, 0, 0);
+        let (mut budget, errno) = match error(outcome)? {
             Fate::Works => (u64::MAX, None),
             Fate::Fails(errno) => (state.rng.below(8), Some(errno)),
             Fate::Dies => (state.rng.below(8), Some(EIO)),

@@ -110,7 +110,7 @@ impl Plan {
     }
 
     /// The fate of the call of that index, and how the run ends if it dies.
-    pub(super) fn fate(&mut self, index: u64, call: Call, rng: &mut Rng) -> (Fate, CrashKind) {
+    pub(super) fn outcome(&mut self, index: u64, call: Call, rng: &mut Rng) -> (Fate, CrashKind) {
         if index >= self.quiet_until {
             if let Some((_, kind)) = self.cut.take_if(|(at, _)| *at <= index) {
                 self.look_ahead();
@@ -159,22 +159,23 @@ mod tests {
         plan.fail_at(7, ENOSPC);
         plan.fail_at(3, EIO);
         plan.cut_at(9, CrashKind::Process);
-        let fates: Vec<Fate> = (0..12).map(|i| plan.fate(i, Call::Write, &mut rng).0).collect();
+        let fates: Vec<Fate> = (0..12).map(|i| plan.outcome(i, Call::Write, &mut rng).0).collect();
         let mut expected = [Fate::Works; 12];
         (expected[3], expected[7]) = (Fate::Fails(EIO), Fate::Fails(ENOSPC));
         expected[9] = Fate::Dies;
         assert_eq!(fates, expected);
         plan.cut_at(20, CrashKind::Power);
         plan.forget();
-        assert_eq!(plan.fate(20, Call::Write, &mut rng).0, Fate::Works);
+        assert_eq!(plan.outcome(20, Call::Write, &mut rng).0, Fate::Works);
     }
 
     #[test]
     fn chance_hits_the_class_that_was_asked_for() {
         let (mut plan, mut rng) = (Plan::new(), Rng::new(1));
         plan.rates.sync = 500_000;
-        let mut fails =
-            |call| (0..100).filter(|i| plan.fate(*i, call, &mut rng).0 == Fate::Fails(EIO)).count();
+        let mut fails = |call| {
+            (0..100).filter(|i| plan.outcome(*i, call, &mut rng).0 == Fate::Fails(EIO)).count()
+        };
         assert!((20..80).contains(&fails(Call::LaneSync)));
         assert_eq!(fails(Call::Read), 0);
     }

@@ -140,8 +140,8 @@ impl Lane for SimLane {
                     Op::WriteBack { position, length, .. } => (*position, *length),
                 };
                 let subject = Subject::File(number);
-                let fate = state.enter(self.epoch, Call::Submit, subject, position, len);
-                refused = match fate {
+                let outcome = state.enter(self.epoch, Call::Submit, subject, position, len);
+                refused = match outcome {
                     Ok(super::faults::Fate::Fails(errno)) => Some(errno),
                     // In flight if it dies here.
                     Ok(_) => None,

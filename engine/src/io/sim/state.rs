@@ -131,9 +131,9 @@ impl State {
         let index = self.stats.ios;
         self.stats.ios += 1;
         self.trace.push(index, call, subject, position, len);
-        let (mut fate, kind) = self.plan.fate(index, call, &mut self.rng);
+        let (mut outcome, kind) = self.plan.outcome(index, call, &mut self.rng);
         if matches!(call, Call::Sync | Call::SyncDir | Call::LaneSync) {
-            self.aborted |= self.knobs.aborts && fate == Fate::Fails(EIO);
+            self.aborted |= self.knobs.aborts && outcome == Fate::Fails(EIO);
         }
         let changes_names = matches!(
             call,
@@ -148,10 +148,10 @@ impl State {
         let changes = changes_names || writes.contains(&call);
         let is_refused = self.aborted && changes_names || self.knobs.read_only && changes;
         // A real one refuses before it looks for room (ext4_journal_check_start).
-        if is_refused && fate != Fate::Dies {
-            fate = Fate::Fails(libc::EROFS);
+        if is_refused && outcome != Fate::Dies {
+            outcome = Fate::Fails(libc::EROFS);
         }
-        match fate {
+        match outcome {
             Fate::Works => {}
             Fate::Fails(errno) => {
                 self.stats.failures += 1;
@@ -162,7 +162,7 @@ impl State {
                 self.trace.failed(EIO);
             }
         }
-        Ok(fate)
+        Ok(outcome)
     }
 
     /// True if nothing can be created, since the file system is read-only or has given up.

@@ -50,9 +50,9 @@ impl State {
         way: Way,
         now_ms: i64,
     ) -> Sys<usize> {
-        let fate = self.enter(epoch, call, Subject::File(file), position, buf.len() as u64)?;
+        let outcome = self.enter(epoch, call, Subject::File(file), position, buf.len() as u64)?;
         let mut take = buf.len();
-        match fate {
+        match outcome {
             Fate::Works => {
                 if way != Way::DurableWhole && self.rng.per_million(self.knobs.short_writes) {
                     take = take.min(1 + self.rng.index(take));
@@ -72,7 +72,7 @@ impl State {
         let room = self.claim(file, end).saturating_sub(position) as usize;
         let written = take.min(room);
         self.put_bytes(file, &buf[..written], position, now_ms)?;
-        match fate {
+        match outcome {
             Fate::Works if written == 0 && take > 0 => {
                 self.trace.failed(ENOSPC);
                 Err(ENOSPC)
@@ -108,15 +108,15 @@ impl State {
         now_ms: i64,
     ) -> bool {
         let length = bytes.len() as u64;
-        let fate = self.enter(epoch, Call::WriteMapped, Subject::File(file), position, length);
-        let take = match fate {
+        let outcome = self.enter(epoch, Call::WriteMapped, Subject::File(file), position, length);
+        let take = match outcome {
             Err(_) => return false,
             Ok(Fate::Dies) => self.rng.index(bytes.len() + 1),
             Ok(Fate::Works | Fate::Fails(_)) => bytes.len(),
         };
         let written = self.put_bytes(file, &bytes[..take], position, now_ms);
         debug_assert!(written.is_ok(), "a window is on a file");
-        !matches!(fate, Ok(Fate::Dies))
+        !matches!(outcome, Ok(Fate::Dies))
     }
 
     fn put_bytes(&mut self, file: Ino, bytes: &[u8], position: u64, now_ms: i64) -> Sys<()> {

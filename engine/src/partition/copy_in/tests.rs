@@ -38,21 +38,23 @@ impl Rig {
     }
 
     /// Gets room, and writes all batches of the source to it.
-    fn begin(&self, file: &File, origin: AppendOrigin) -> Room {
+    fn begin(&self, file: &File, origin: AppendOrigin) -> Reservation {
         let borrowed = BorrowedFile(file.as_fd());
         let mut window = window(&borrowed);
         let order = Arc::new(self.partition.survey(&mut window, origin).unwrap());
-        let Begun::Room(room) = self.partition.begin(&order).unwrap() else { panic!("no room") };
+        let CopyAdmission::Room(room) = self.partition.begin(&order).unwrap() else {
+            panic!("no room")
+        };
         self.partition.fill(&mut window, 0, &order, &room).unwrap();
         room
     }
 
-    fn finish(&self, room: &Room) -> Result<bool> {
+    fn finish(&self, room: &Reservation) -> Result<bool> {
         let gate = Arc::clone(&room.gate);
         self.partition.on_log(move |log| log.finish_copy_in(&gate))
     }
 
-    fn abandon(&self, room: &Room) {
+    fn abandon(&self, room: &Reservation) {
         let gate = Arc::clone(&room.gate);
         let abandoned = self.partition.on_log(move |log| {
             log.abandon_copy_in(&gate);
@@ -76,7 +78,7 @@ impl Rig {
 
 fn window<'a>(file: &'a BorrowedFile<'a>) -> Window<'a> {
     let length = file.len().unwrap();
-    let given = Given { file, position: 0, wanted: length, length };
+    let given = SourceRange { file, position: 0, wanted: length, length };
     Window { given, buffer: Vec::new(), start: 0 }
 }
 
@@ -171,7 +173,9 @@ fn a_file_that_changes_after_its_check_is_refused() {
         let mut window = window(&borrowed);
         let order = Arc::new(rig.partition.survey(&mut window, LEADER).unwrap());
         change();
-        let Begun::Room(room) = rig.partition.begin(&order).unwrap() else { panic!("no room") };
+        let CopyAdmission::Room(room) = rig.partition.begin(&order).unwrap() else {
+            panic!("no room")
+        };
         match rig.partition.fill(&mut window, 0, &order, &room).unwrap_err() {
             Error::InvalidBatch { position, fault: BatchFault::Changed, .. } => {
                 assert_eq!(position, expected);
