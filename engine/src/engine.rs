@@ -11,6 +11,7 @@ use crate::checkpointer::Checkpointer;
 use crate::compaction::Compactor;
 use crate::config::SettingsChange;
 use crate::config::{Config, EngineOptions, MoreOptions, PartitionConfig};
+use crate::deleter::FileDeleter;
 use crate::error::{Error, Result};
 use crate::events::Event;
 use crate::folders;
@@ -136,6 +137,7 @@ pub(crate) struct Core {
     registry: Arc<Registry>,
     topic_changes: TopicChanges,
     checkpointer: Arc<Checkpointer>,
+    deleter: Arc<FileDeleter>,
     terms: Arc<RetentionContext>,
     retention_runner: Arc<RetentionRunner>,
     outstanding: Arc<Outstanding>,
@@ -463,7 +465,7 @@ impl Engine {
             shard.stop();
         }
         // Before the files that a close writes: on a full disk they need the space.
-        core.checkpointer.unlink_all();
+        core.deleter.unlink_all();
         result = result.and_then(|()| self.checkpoint());
         result = result.and_then(|()| core.state.close());
         result = result.and(core.end_snapshot_service());
@@ -501,7 +503,7 @@ impl Engine {
     /// One round of chores, for callers who run the shards; true if more is to be recovered.
     #[cfg(test)]
     pub(crate) fn keep(&self) -> Result<bool> {
-        self.core.checkpointer.unlink_now();
+        self.core.deleter.unlink_now();
         self.core.write_files();
         self.core.recover_next()
     }

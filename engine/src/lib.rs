@@ -74,6 +74,7 @@ mod checkpoint;
 mod checkpointer;
 mod compaction;
 mod config;
+mod deleter;
 mod dir_fence;
 mod engine;
 mod error;

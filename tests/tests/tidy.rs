@@ -78,6 +78,7 @@ const ARROWS: [(&str, &[&str]); 12] = [
             "partition",
             "view",
             "checkpointer",
+            "deleter",
         ],
     ),
     (
@@ -92,6 +93,7 @@ const ARROWS: [(&str, &[&str]); 12] = [
             "partition",
             "view",
             "checkpointer",
+            "deleter",
         ],
     ),
     ("engine/src/producers/", &["io", "log", "shard", "engine", "recovery", "partition", "view"]),
@@ -105,22 +107,45 @@ const ARROWS: [(&str, &[&str]); 12] = [
             "partition",
             "view",
             "checkpointer",
+            "deleter",
             "retention",
             "scrub",
             "settings",
         ],
     ),
-    ("engine/src/compaction/", &["shard", "engine", "recovery", "partition", "view", "checkpointer"]),
+    (
+        "engine/src/compaction/",
+        &["shard", "engine", "recovery", "partition", "view", "checkpointer", "deleter"],
+    ),
     ("engine/src/io/", &["segment", "log", "shard", "engine", "recovery", "format", "checkpoint"]),
-    ("engine/src/shard/", &["engine", "recovery", "partition", "view", "checkpointer", "retention"]),
+    (
+        "engine/src/shard/",
+        &["engine", "recovery", "partition", "view", "checkpointer", "deleter", "retention"],
+    ),
     (
         "engine/src/retention/",
-        &["engine", "recovery", "view", "checkpointer", "shard", "journal", "partition", "registry"],
+        &[
+            "engine",
+            "recovery",
+            "view",
+            "checkpointer",
+            "deleter",
+            "shard",
+            "journal",
+            "partition",
+            "registry",
+        ],
     ),
-    ("engine/src/scrub/", &["engine", "recovery", "view", "checkpointer", "shard", "journal"]),
+    (
+        "engine/src/scrub/",
+        &["engine", "recovery", "view", "checkpointer", "deleter", "shard", "journal"],
+    ),
     // What decides knows neither clock nor disk nor log.
     ("engine/src/retention/policy.rs", &["io", "log", "segment", "partition", "registry"]),
-    ("engine/src/settings/", &["engine", "recovery", "view", "checkpointer", "shard", "log", "segment"]),
+    (
+        "engine/src/settings/",
+        &["engine", "recovery", "view", "checkpointer", "deleter", "shard", "log", "segment"],
+    ),
 ];
 
 /// The same for the broker.

@@ -96,7 +96,7 @@ impl Core {
             Job::Snapshot => self.serve_snapshot(),
             Job::Recover => self.recover_due().then_some(RECOVER_PAUSE),
             Job::Park => self.park_some(),
-            Job::Unlink => self.checkpointer.unlink_now(),
+            Job::Unlink => self.deleter.unlink_now(),
             Job::Retain => {
                 let interval = ms(self.config.retention_check_interval_ms);
                 Some(self.retention_runner.work(interval, self.config.clock.as_ref(), || {

@@ -41,7 +41,7 @@ impl Engine {
             compaction: core.compactor.map_bytes(),
             events: core.space.events.memory_bytes() as u64,
             segments: core.open_files.memory_bytes(),
-            other: memory::arc::<Core>() + core.checkpointer.memory_bytes(),
+            other: memory::arc::<Core>() + core.deleter.memory_bytes(),
             ..EngineMemory::default()
         };
         for entry in core.registry.all() {

@@ -237,11 +237,11 @@ impl Engine {
             return Round { failed, ..Round::default() };
         }
         let round = self.core.retain();
-        let checkpointer = &self.core.checkpointer;
+        let deleter = &self.core.deleter;
         if self.core.housekeeping.has_thread()
-            && (round.deleted.total().segments > 0 || checkpointer.has_retired())
+            && (round.deleted.total().segments > 0 || deleter.has_retired())
         {
-            checkpointer.unlink_soon();
+            deleter.unlink_soon();
         }
         round
     }
@@ -276,7 +276,7 @@ impl Core {
         };
         let round = self.retention_runner.round(&scope, || self.housekeeping.is_stopping());
         if self.space.is_low() {
-            self.checkpointer.unlink_early();
+            self.deleter.unlink_early();
         }
         if let Err(error) = self.terms.settings.store_raised_retention() {
             tracing::warn!(%error, "a raised retention_ms is still not stored; another program would delete by the old one");

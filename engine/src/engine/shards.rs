@@ -6,6 +6,7 @@ use super::Threads;
 use crate::callback::EngineId;
 use crate::checkpointer::Checkpointer;
 use crate::config::Config;
+use crate::deleter::FileDeleter;
 use crate::error::{Error, Result};
 use crate::io::{Disk, HealthProbe};
 use crate::journal::FileMaker;
@@ -33,6 +34,7 @@ impl Shards<'_> {
     pub(super) fn make(
         &self,
         checkpointer: &Arc<Checkpointer>,
+        deleter: &Arc<FileDeleter>,
         registry: &Arc<Registry>,
         threads: Threads,
     ) -> Result<Vec<Arc<ShardHandle>>> {
@@ -44,7 +46,7 @@ impl Shards<'_> {
                 Threads::Own | Threads::Caller => self.disk.lane(),
             };
             let lane = lane.map_err(|e| Error::io("set up a lane for", dir, e))?;
-            let retired_to = Arc::clone(checkpointer);
+            let retired_to = Arc::clone(deleter);
             let retired: RetiredSink = Arc::new(move |segments| retired_to.retire(segments));
             let (points_to, points_of) = (Arc::clone(checkpointer), Arc::clone(registry));
             let handle = shard::build(Setup {

@@ -11,6 +11,7 @@ use crate::callback::EngineId;
 use crate::checkpoint::{self, PartitionOffsets};
 use crate::checkpointer::Checkpointer;
 use crate::config::{Config, EngineOptions};
+use crate::deleter::FileDeleter;
 use crate::error::{Error, Result};
 use crate::folders;
 use crate::hosts;
@@ -228,17 +229,22 @@ fn open_files(config: &Config, disk: &Arc<dyn Disk>, threads: Threads) -> Arc<Op
     Arc::new(open_files.with_windows(windows))
 }
 
-fn checkpointer(
+fn checkpointer_and_deleter(
     config: &Config,
     disk: &Arc<dyn Disk>,
     housekeeping: &Arc<Schedule>,
     space: &Space,
-) -> Arc<Checkpointer> {
-    let (dir, clock, delay) =
-        (config.dir.clone(), Arc::clone(&config.clock), config.file_delete_delay_ms);
-    let (disk, housekeeping) = (Arc::clone(disk), Arc::clone(housekeeping));
-    let owner = Arc::clone(&space.dir_fence);
-    Arc::new(Checkpointer::new(dir, disk, clock, housekeeping, owner, Duration::from_millis(delay)))
+) -> (Arc<Checkpointer>, Arc<FileDeleter>) {
+    let (dir, dir_fence) = (config.dir.clone(), Arc::clone(&space.dir_fence));
+    let checkpointer = Arc::new(Checkpointer::new(dir, Arc::clone(disk), dir_fence));
+    let deleter = FileDeleter::new(
+        Arc::clone(disk),
+        Arc::clone(&config.clock),
+        Arc::clone(housekeeping),
+        Arc::clone(&checkpointer),
+        Duration::from_millis(config.file_delete_delay_ms),
+    );
+    (checkpointer, Arc::new(deleter))
 }
 
 impl Engine {
@@ -270,7 +276,8 @@ impl Engine {
         let space = Arc::new(Space::open(Arc::clone(&disk), Arc::clone(&clock), &dir, reserve)?);
         let open_files = open_files(&config, &disk, threads);
         let [timers, housekeeping, low_priority] = [(); 3].map(|()| Schedule::new(&clock));
-        let checkpointer = checkpointer(&config, &disk, &housekeeping, &space);
+        let (checkpointer, deleter) =
+            checkpointer_and_deleter(&config, &disk, &housekeeping, &space);
         let session = left.session();
         let state = Arc::new(left.take_over(&disk, &dir, &session)?);
         terms.settings.take_defaults();
@@ -295,7 +302,7 @@ impl Engine {
             space: &space,
             engine: id,
         };
-        let shards = shards.make(&checkpointer, &registry, threads)?;
+        let shards = shards.make(&checkpointer, &deleter, &registry, threads)?;
         let polls = Arc::new(LongPolls::new(id, clock, Arc::clone(&timers)));
         let compactor = compactor(&config, &disk, &low_priority, &checkpointer, &registry);
         let topic_changes = TopicChanges::new(&disk, &dir);
@@ -313,6 +320,7 @@ impl Engine {
             registry,
             topic_changes,
             checkpointer,
+            deleter,
             terms,
             retention_runner,
             outstanding,

@@ -1,0 +1,136 @@
+//! Unlinks the files of deleted segments, after `file_delete_delay_ms` and once no lease holds them. No append or fetch waits for this.
+//! Kafka does the same in `LocalLog.deleteSegmentFiles`.
+
+#![forbid(unsafe_code)]
+
+use crate::checkpointer::Checkpointer;
+use crate::io::{Clock, Disk};
+use crate::log::RetiredSegment;
+use crate::memory::{self, EngineMemory};
+use crate::schedule::{Job, Schedule};
+use crate::sync::{Mutex, MutexGuard};
+use crate::unlink::unlink;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Holds deleted segments until their files can be unlinked.
+pub(crate) struct FileDeleter {
+    disk: Arc<dyn Disk>,
+    clock: Arc<dyn Clock>,
+    schedule: Arc<Schedule>,
+    checkpointer: Arc<Checkpointer>,
+    file_delete_delay: Duration,
+    /// Deleted segments, each with the time from which its files may be unlinked.
+    retired: Mutex<Vec<(Duration, RetiredSegment)>>,
+}
+
+impl FileDeleter {
+    pub(crate) fn new(
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn Clock>,
+        schedule: Arc<Schedule>,
+        checkpointer: Arc<Checkpointer>,
+        file_delete_delay: Duration,
+    ) -> FileDeleter {
+        let retired = Mutex::default();
+        FileDeleter { disk, clock, schedule, checkpointer, file_delete_delay, retired }
+    }
+
+    fn retired(&self) -> MutexGuard<'_, Vec<(Duration, RetiredSegment)>> {
+        self.retired.lock()
+    }
+
+    /// Bytes of memory of the segments that wait for their files to be removed.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        let all = self.retired();
+        let mut memory = EngineMemory::default();
+        for (_, retired) in all.iter() {
+            retired.segment.count_memory(&mut memory);
+            memory.other += retired.files.iter().map(|file| memory::path(file)).sum::<u64>();
+        }
+        memory.total() + memory::array::<(Duration, RetiredSegment)>(all.capacity())
+    }
+
+    /// Takes over deleted segments.
+    pub(crate) fn retire(&self, segments: Vec<RetiredSegment>) {
+        let now = self.clock.monotonic();
+        for segment in segments {
+            let delay = self.file_delete_delay;
+            let due = now + if segment.is_urgent { delay.min(GRACE) } else { delay };
+            self.retired().push((due, segment));
+            self.schedule.add(Job::Unlink, due);
+        }
+    }
+
+    /// Unlinks what no lease holds before its time comes: space is short.
+    pub(crate) fn unlink_early(&self) {
+        let early = self.file_delete_delay.saturating_sub(GRACE);
+        self.unlink_due(self.clock.monotonic().saturating_add(early));
+    }
+
+    /// Unlinks what no lease holds, without the delay: whoever asked for the deletion waits for the space. Shards
+    /// hand over within that time what they have just deleted.
+    pub(crate) fn unlink_soon(&self) {
+        if self.schedule.rest(GRACE) {
+            self.unlink_due(self.clock.monotonic().saturating_add(self.file_delete_delay));
+        }
+    }
+
+    /// True if deleted files wait for their time.
+    pub(crate) fn has_retired(&self) -> bool {
+        !self.retired().is_empty()
+    }
+
+    /// Unlinks all that was deleted: the directory is being closed. Leases keep their descriptors.
+    pub(crate) fn unlink_all(&self) {
+        let retired = std::mem::take(&mut *self.retired());
+        if !retired.is_empty() {
+            self.checkpointer.before_unlink();
+        }
+        for file in retired.into_iter().flat_map(|(_, retired)| retired.files) {
+            warn_if_not_removed(&file, self.disk.remove_file(&file));
+        }
+    }
+
+    /// Unlinks what is due now. Gives when to look again, if anything is left.
+    pub(crate) fn unlink_now(&self) -> Option<Duration> {
+        self.unlink_due(self.clock.monotonic());
+        self.has_retired().then_some(UNLINK_INTERVAL)
+    }
+
+    /// Unlinks files whose time has come and that no lease holds.
+    fn unlink_due(&self, now: Duration) {
+        let due: Vec<_> = self
+            .retired()
+            .extract_if(.., |(due, retired)| *due <= now && !retired.is_leased())
+            .collect();
+        if !due.is_empty() {
+            self.checkpointer.before_unlink();
+        }
+        for (_, retired) in due {
+            for file in retired.files {
+                // A host that runs the schedule itself has no thread that could rest.
+                let rest = |time| !self.schedule.has_thread() || self.schedule.rest(time);
+                let unlinked = unlink(self.disk.as_ref(), self.clock.as_ref(), &file, rest);
+                warn_if_not_removed(&file, unlinked);
+            }
+        }
+    }
+}
+
+/// How often deleted files are looked at while there are some.
+const UNLINK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long a deleted file stays at least: a reader that found its segment just before may not have
+/// its lease yet.
+const GRACE: Duration = Duration::from_millis(500);
+
+/// Tells of a deleted file that could not be removed. The next open removes every `.deleted` file.
+fn warn_if_not_removed(file: &Path, removed: std::io::Result<()>) {
+    if let Err(error) = removed
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
+        tracing::warn!(file = %file.display(), %error, "a deleted file stays for now");
+    }
+}
