@@ -95,6 +95,7 @@ mod memory;
 mod offset;
 mod partition;
 mod planted;
+mod presence;
 mod producers;
 mod records;
 mod recovery;

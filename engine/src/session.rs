@@ -22,6 +22,7 @@
 use crate::checkpoint;
 use crate::error::{Error, Result};
 use crate::io::{Disk, FileId, MountId, OpenMode};
+use crate::presence::{Present, present};
 use std::io;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
@@ -45,6 +46,25 @@ impl Session {
     /// True if what this session wrote is in the page cache still: the process alone died.
     pub(crate) fn is_of(&self, mount: Option<&MountId>) -> bool {
         !self.copied && self.mount.is_some() && self.mount.as_ref() == mount
+    }
+}
+
+/// Which session file and which clean-shutdown marker a directory has. Each open and each close changes this.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SessionFiles {
+    clean_mark: Present,
+    session: Present,
+}
+
+impl SessionFiles {
+    pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<SessionFiles> {
+        let clean_mark = present(disk, &dir.join(checkpoint::CLEAN_SHUTDOWN))?;
+        Ok(SessionFiles { clean_mark, session: present(disk, &dir.join(SESSION_FILE))? })
+    }
+
+    /// True if a session of this engine has begun, and has not ended with a clean close.
+    pub(crate) fn is_open(&self) -> bool {
+        self.clean_mark.is_none() && self.session.is_some()
     }
 }
 

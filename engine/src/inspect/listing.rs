@@ -13,43 +13,25 @@
 #![forbid(unsafe_code)]
 
 use super::verify::State;
-use crate::checkpoint::CLEAN_SHUTDOWN;
 use crate::error::{Error, Result};
 use crate::io::{Disk, FileId};
 use crate::log::intent;
+use crate::presence::{Present, present};
 use crate::segment::names;
-use crate::session::SESSION_FILE;
-use std::io::ErrorKind;
+use crate::session::SessionFiles;
 use std::path::Path;
 
-/// A file that may be missing, told from all others of its name if the disk can do that.
-pub(super) type Present = Option<Option<FileId>>;
-
-pub(super) fn present(disk: &dyn Disk, path: &Path) -> Result<Present> {
-    match disk.file_id(path) {
-        Ok(id) => Ok(Some(id)),
-        Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(Error::io("look at", path, e)),
-    }
-}
-
-/// Who has the data directory, or had it last. It differs after each open and each close.
+/// The writer that has the data directory, or had it last. It differs after each open, each close and each crash.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Session {
-    is_live: bool,
-    clean_mark: Present,
-    file: Present,
+pub(super) struct WriterState {
+    pub(super) is_live: bool,
+    pub(super) files: SessionFiles,
 }
 
-impl Session {
-    pub(super) fn read(disk: &dyn Disk, data_dir: &Path, is_live: bool) -> Result<Session> {
-        let clean_mark = present(disk, &data_dir.join(CLEAN_SHUTDOWN))?;
-        Ok(Session { is_live, clean_mark, file: present(disk, &data_dir.join(SESSION_FILE))? })
-    }
-
+impl WriterState {
     /// True if the directory is closed cleanly, as the caller has said: no writer has come since.
     pub(super) fn is_closed(&self, state: State) -> bool {
-        state == State::Clean && !self.is_live && (self.clean_mark.is_some() || self.file.is_none())
+        state == State::Clean && !self.is_live && !self.files.is_open()
     }
 }
 
@@ -57,7 +39,7 @@ impl Session {
 pub(super) struct Listing {
     /// All files have to be whole: no writer has come since the directory was closed cleanly.
     pub(super) is_closed: bool,
-    session: Session,
+    session: WriterState,
     /// The file of truncation intents, whose bytes differ after each truncation.
     intents: Option<(Option<FileId>, Vec<u8>)>,
     /// In order.
@@ -87,7 +69,7 @@ pub(super) struct SegmentVersion {
 #[derive(Clone, PartialEq, Eq)]
 enum Successor {
     Segment { base: i64, log: Option<FileId> },
-    Nothing { session: Session, intents: Option<(Option<FileId>, Vec<u8>)> },
+    Nothing { session: WriterState, intents: Option<(Option<FileId>, Vec<u8>)> },
 }
 
 impl SegmentVersion {
@@ -105,7 +87,7 @@ impl Listing {
     pub(super) fn read(
         disk: &dyn Disk,
         dir: &Path,
-        session: Session,
+        session: WriterState,
         is_closed: bool,
     ) -> Result<Listing> {
         let intents = intent::read_bytes(disk, dir)?;

@@ -8,7 +8,7 @@
 #![forbid(unsafe_code)]
 
 use super::confirm::{CheckPass, Coverage, Subject, confirm};
-use super::listing::{Listing, SegmentVersion, Session};
+use super::listing::{Listing, SegmentVersion, WriterState};
 use super::segment::{self, Expected, SegmentFindings};
 use super::verify::{Finding, NEXT_OPEN, PartitionFindings, RESTORE, Severity, State};
 use super::{base_offset_of, epochs_on, read_whole};
@@ -16,8 +16,10 @@ use crate::checkpoint;
 use crate::error::{Error, Result};
 use crate::io::Disk;
 use crate::offset::{LeaderEpoch, Offset};
+use crate::presence::present;
 use crate::producers::{decode_aborted, decode_snapshot};
 use crate::segment::{DamagedRange, names};
+use crate::session::SessionFiles;
 use crate::view::NextOpen;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -45,7 +47,7 @@ pub(super) fn check(
 ) -> Result<PartitionFindings> {
     let (disk, dir) = (place.disk, place.dir);
     let gone = || Error::NotFound { what: format!("partition directory {}", dir.display()) };
-    let folder = || super::listing::present(disk, dir)?.ok_or_else(gone);
+    let folder = || present(disk, dir)?.ok_or_else(gone);
     loop {
         let before = folder()?;
         let mut check = Check {
@@ -71,7 +73,7 @@ struct Check<'c, 'p> {
     state: State,
     progress: &'c mut dyn FnMut(u64) -> bool,
     /// The session and the last segment at the first moment. Later segments are not checked, since a writer can be faster than the check.
-    first: Option<(Session, i64)>,
+    first: Option<(WriterState, i64)>,
     /// Segments without damage. A later look reads them again only if their basis has changed.
     whole: BTreeMap<i64, (SegmentVersion, SegmentFindings)>,
     /// What the last look has found.
@@ -95,7 +97,8 @@ impl Subject for Check<'_, '_> {
 
     fn listing(&mut self) -> Result<Listing> {
         let PartitionLocation { disk, dir, data_dir, is_live, .. } = *self.place;
-        let session = Session::read(disk, data_dir, is_live())?;
+        let session =
+            WriterState { is_live: is_live(), files: SessionFiles::read(disk, data_dir)? };
         // Once a writer has come the directory counts as in use, so that further ones change no basis of a sealed segment.
         let is_first = self.first.is_none_or(|(first, _)| first == session);
         let listing = Listing::read(disk, dir, session, is_first && session.is_closed(self.state))?;

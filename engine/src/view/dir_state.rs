@@ -21,16 +21,14 @@ use crate::io::{Disk, EntryKind, FileId};
 use crate::journal::{self, Replay};
 use crate::log::intent;
 use crate::planted::{Bug, planted};
+use crate::presence::{Present, present};
 use crate::recovery::{Checkpoints, Mode};
-use crate::session;
+use crate::session::{self, SessionFiles};
 use crate::topic::TopicPartition;
 use crate::topic_changes::passing;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-
-/// A file that may be missing, told from all others of its name.
-pub(super) type Present = Option<Option<FileId>>;
 
 /// What a directory says beside its partitions.
 pub(crate) struct DirState {
@@ -45,7 +43,7 @@ pub(crate) struct DirState {
     pub(crate) partitions: Partitions,
     pub(crate) replay: Replay,
     offsets: StoredOffsets,
-    session: [Present; 2],
+    session: SessionFiles,
     /// Log starts say what was deleted, also of topics that were deleted and made anew. After a crash the
     /// recovery points say which part of the journals counts: compaction may have moved what is below.
     checkpoint_files: [Present; 2],
@@ -57,7 +55,7 @@ impl DirState {
     /// Reads it all. `is_live` tells whether somebody has the directory open for writing.
     pub(super) fn read(disk: &dyn Disk, dir: &Path, is_live: bool) -> Result<DirState> {
         folders::check_is_complete(disk, dir)?;
-        let session = session_of(disk, dir)?;
+        let session = SessionFiles::read(disk, dir)?;
         let checkpoint_files = checkpoint_files(disk, dir)?;
         let is_clean = checkpoint::read_clean_shutdown(disk, dir)?.is_some();
         let before = session::read(disk, dir)?;
@@ -125,7 +123,7 @@ impl DirState {
 
     /// True if nobody has opened or closed the directory since.
     pub(crate) fn is_same_session(&self, disk: &dyn Disk, dir: &Path) -> Result<bool> {
-        Ok(session_of(disk, dir)? == self.session)
+        Ok(SessionFiles::read(disk, dir)? == self.session)
     }
 
     /// True if no truncation of a partition came between the journals and this look at it.
@@ -170,22 +168,9 @@ impl CutMark {
     }
 }
 
-fn session_of(disk: &dyn Disk, dir: &Path) -> Result<[Present; 2]> {
-    let mark = present(disk, &dir.join(checkpoint::CLEAN_SHUTDOWN))?;
-    Ok([mark, present(disk, &dir.join(session::SESSION_FILE))?])
-}
-
 fn checkpoint_files(disk: &dyn Disk, dir: &Path) -> Result<[Present; 2]> {
     let log_starts = present(disk, &dir.join(checkpoint::LOG_STARTS))?;
     Ok([log_starts, present(disk, &dir.join(checkpoint::RECOVERY_POINTS))?])
-}
-
-pub(super) fn present(disk: &dyn Disk, path: &Path) -> Result<Present> {
-    match disk.file_id(path) {
-        Ok(id) => Ok(Some(id)),
-        Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(Error::io("look at", path, e)),
-    }
 }
 
 type Partitions = Vec<(TopicPartition, PathBuf)>;

@@ -15,7 +15,7 @@
 #![forbid(unsafe_code)]
 
 use super::OPEN_FILES;
-use super::dir_state::{CutMark, DirState, Present, present};
+use super::dir_state::{CutMark, DirState};
 use super::follow::Follow;
 use super::overlay::{Overlay, is_passing};
 use crate::checkpoint;
@@ -26,6 +26,7 @@ use crate::hosts;
 use crate::io::{self, BackendChoice, Clock, DirLock, Disk, SystemClock};
 use crate::log::{LogShared, Offsets};
 use crate::planted::{Bug, planted};
+use crate::presence::{Present, present};
 use crate::recovery::{Opened, Opening, RecoveryReport, open_partition};
 use crate::retention::{self, RetentionContext, open_terms};
 use crate::segment::{DamagedRange, OpenFiles};
