@@ -59,7 +59,7 @@ impl Checkpointer {
         if let Some(registry) = self.replicas.get().and_then(Weak::upgrade)
             && let Err(error) = self.write_checkpoints(&registry)
         {
-            tracing::debug!(%error, "segments are removed before the checkpoint tells of it");
+            tracing::debug!(%error, "cannot write the checkpoint files before unlinking segments");
         }
     }
 

@@ -131,6 +131,6 @@ fn warn_if_not_removed(file: &Path, removed: std::io::Result<()>) {
     if let Err(error) = removed
         && error.kind() != std::io::ErrorKind::NotFound
     {
-        tracing::warn!(file = %file.display(), %error, "a deleted file stays for now");
+        tracing::warn!(file = %file.display(), %error, "cannot unlink a deleted file; the next open removes it");
     }
 }

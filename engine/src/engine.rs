@@ -549,7 +549,7 @@ impl Core {
             drop(recovered);
             if let Err(error) = self.open_entry(&entry) {
                 // Whoever asks for it is told; the next round and the close try it again.
-                tracing::error!(%error, partition = %entry.name, "not recovered in the background");
+                tracing::error!(%error, partition = %entry.name, "background recovery of the partition failed");
             }
             return Ok(true);
         }

@@ -270,7 +270,7 @@ impl Space {
             let taken = self.take_reserve();
             self.full.store(!taken, Ordering::Relaxed);
             if taken {
-                tracing::info!(dir = %self.dir.display(), free, "space again: appends go on");
+                tracing::info!(dir = %self.dir.display(), free, "the disk has free space again: appends resume");
                 let text = format!("{free} bytes are free: appends go on");
                 self.events.note(EventKind::DiskResumed, text);
             }
@@ -295,7 +295,7 @@ impl Space {
         if let Some(file) = reserve
             && let Err(error) = file.set_len(0)
         {
-            tracing::error!(%error, "the reserve could not be given up");
+            tracing::error!(%error, "cannot release the reserved disk space");
         }
     }
 

@@ -227,7 +227,7 @@ impl Compactor {
                 }
                 Err(error) => {
                     let partition = &owner.shared().name;
-                    tracing::warn!(%partition, %error, "not compacted");
+                    tracing::warn!(%partition, %error, "compaction failed");
                     owner.latch().failed(&error);
                     owner.shared().note_error(&error);
                     note(owner, EventKind::CompactionFailed, &error);

@@ -306,7 +306,7 @@ fn remove_cleaned(shared: &LogShared, base: i64) {
         let path = cleaned_path(shared, base, suffix);
         match shared.open_files.disk().remove_file(&path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                tracing::warn!(file = %path.display(), %error, "an unfinished file stays for now");
+                tracing::warn!(file = %path.display(), %error, "cannot remove a file of an unfinished compaction");
             }
             _ => {}
         }

@@ -171,7 +171,7 @@ pub(crate) fn apply(values: &Values, config: &mut PartitionSettings) {
             && let Err(reason) = (key.set)(config, value)
         {
             // Checked when it was stored and when it was read.
-            tracing::error!(setting = key.name, reason, "a stored setting is passed over");
+            tracing::error!(setting = key.name, reason, "ignoring an invalid stored setting");
         }
     }
 }

@@ -119,10 +119,10 @@ impl Core {
     /// Writes the checkpoint files, and keeps the state file from growing past what it holds.
     pub(super) fn write_files(&self) {
         if let Err(error) = self.checkpointer.write_checkpoints(&self.registry) {
-            tracing::error!(%error, "checkpoint files not written; the next round tries again");
+            tracing::error!(%error, "cannot write the checkpoint files; retrying");
         }
         if let Err(error) = self.state.rewrite_if_grown() {
-            tracing::warn!(%error, "the state file is not written anew; the next round tries again");
+            tracing::warn!(%error, "cannot compact the state file; retrying");
         }
     }
 
@@ -134,14 +134,14 @@ impl Core {
             && !self.registry.owners().is_empty()
             && let Err(error) = self.begin_compaction()
         {
-            tracing::error!(%error, "nothing is compacted; the next round tries again");
+            tracing::error!(%error, "compaction failed; retrying");
         }
     }
 
     /// Recovers one partition; false if there is none for now.
     fn recover_due(&self) -> bool {
         self.recover_next().unwrap_or_else(|error| {
-            tracing::error!(%error, "recovery is not finished; the next round tries again");
+            tracing::error!(%error, "recovery failed; retrying");
             false
         })
     }

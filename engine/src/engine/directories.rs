@@ -67,7 +67,7 @@ impl Core {
         };
         if let Err(error) = result {
             if let Err(error) = self.take_back(change, &made, sibling.is_none()) {
-                tracing::warn!(topic, %error, "partitions that were not finished stay until the next open");
+                tracing::warn!(topic, %error, "cannot remove half-created partitions; the next open removes them");
             }
             return Err(error);
         }
@@ -167,7 +167,7 @@ impl Core {
         for (folder, before) in renamed {
             // Leases keep their descriptors: the bytes live until the last of them is released.
             if let Err(error) = folders::remove_renamed(self.disk.as_ref(), &folder, before) {
-                tracing::warn!(dir = %folder.display(), %error, "removed at the next open");
+                tracing::warn!(dir = %folder.display(), %error, "cannot remove a deleted partition's directory; the next open removes it");
             }
         }
         result

@@ -159,7 +159,7 @@ fn park_each(batch: &mut Idle) -> usize {
         }
         Ok(Parked::No) | Err(Error::Closed { .. }) => false,
         Err(error) => {
-            tracing::warn!(partition = %partition.name(), %error, "stays open");
+            tracing::warn!(partition = %partition.name(), %error, "cannot park the partition; it stays open");
             false
         }
     });

@@ -254,7 +254,7 @@ impl Core {
             let Ok(entry) = self.registry.get(&name) else { continue };
             let Some(partition) = entry.touched() else { continue };
             if let Err(error) = self.retention_runner.keep_size(partition) {
-                tracing::warn!(partition = %name, %error, "the next round of retention tries again");
+                tracing::warn!(partition = %name, %error, "retention failed; retrying in the next round");
             }
         }
         if self.config.retention_total_bytes.is_some() {

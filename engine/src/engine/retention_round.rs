@@ -65,7 +65,7 @@ impl Scope<'_> {
             self.keep_total(limit, &mut round, is_stopping);
         }
         if let Err(error) = self.terms.pins.drop_expired(self.terms.clock.now_ms()) {
-            tracing::warn!(%error, "expired pins stay on disk for now; they hold nothing");
+            tracing::warn!(%error, "cannot remove expired pins from their file; they have no effect");
         }
         round
     }
@@ -250,7 +250,7 @@ impl RetentionRunner {
         let _running = self.running.lock();
         let round = scope.round(is_stopping);
         for (partition, error) in &round.failed {
-            tracing::warn!(%partition, %error, "retention left out; the next round tries again");
+            tracing::warn!(%partition, %error, "retention failed; retrying in the next round");
         }
         let deleted = round.deleted.total();
         if deleted.segments > 0 {

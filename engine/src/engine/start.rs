@@ -149,7 +149,7 @@ impl PreviousRun {
             if let Err(error) = terms.settings.forget(topic).and_then(|()| terms.pins.forget(topic))
             {
                 // It means nothing for another topic of that name, which has another id.
-                tracing::warn!(topic, %error, "settings or pins of a deleted topic stay");
+                tracing::warn!(topic, %error, "cannot remove the settings or pins of a deleted topic");
             }
         }
     }

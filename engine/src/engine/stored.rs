@@ -111,7 +111,7 @@ impl StoredOffsets {
     /// Says which files did not add up, and which partitions are gone though nobody deleted them.
     pub(super) fn tell(&self, events: &Events, mode: Mode, names: &Names) {
         for fault in &self.faults {
-            tracing::warn!(%fault, "a checkpoint file is made anew from the logs");
+            tracing::warn!(%fault, "rebuilding a checkpoint file from the logs");
             events.note(
                 EventKind::DamageFound,
                 format_args!("{fault}; it is made anew from the logs"),

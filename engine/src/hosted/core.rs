@@ -204,10 +204,10 @@ impl Core {
         let error = match ended {
             Ok(()) => closed(),
             Err(error) => {
-                tracing::error!(dir = %self.dir.display(), %error, "nothing becomes durable any more");
+                tracing::error!(dir = %self.dir.display(), %error, "the segment journal failed; nothing becomes durable any more");
                 // The page cache may hold what the disk never will.
                 if let Err(error) = session::doubt(self.disk.as_ref(), &self.dir) {
-                    tracing::error!(%error, "the doubt about the page cache is not on disk");
+                    tracing::error!(%error, "a failed sync could not be noted for the next open");
                 }
                 error
             }

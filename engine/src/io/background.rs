@@ -68,7 +68,7 @@ pub(crate) fn give_way(nice: i32) {
     // Only ever up: down again is not for everyone.
     let nice = rustix::process::getpriority_process(None).map_or(nice, |now| now.max(nice));
     if let Err(error) = set(nice, SLICE_NS) {
-        tracing::debug!("a thread of the background runs like all others: {error}");
+        tracing::debug!("cannot lower the priority of a background thread: {error}");
     }
 }
 

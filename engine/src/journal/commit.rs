@@ -272,7 +272,7 @@ fn is_alive(alive: &mut HealthProbe) -> bool {
     }
     let checked = alive.check();
     if let Err(error) = &checked {
-        tracing::error!(%error, "the file system has stopped writing; syncs count for nothing");
+        tracing::error!(%error, "the file system has stopped writing; successful syncs are not trusted");
     }
     checked.is_ok()
 }

@@ -233,7 +233,7 @@ fn read_lane(files: &[StartedFile], whole: bool, replay: &mut Replay) -> Result<
             let path = files.get(number).map_or_else(PathBuf::new, |begun| begun.path.clone());
             tracing::error!(
                 file = %path.display(), ?missing,
-                "journal frames that were durable are not whole any more"
+                "journal frames that were durable are corrupt"
             );
             replay.damaged.push((path, at));
         }

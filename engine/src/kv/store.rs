@@ -287,7 +287,7 @@ impl Store {
         let Some(file) = inner.file.clone() else { return Ok(()) };
         if let Err(error) = file.write_all_at(record, inner.bytes) {
             if let Err(cut) = file.set_len(inner.bytes) {
-                tracing::error!(file = %self.path.display(), %cut, "cannot cut a failed write away");
+                tracing::error!(file = %self.path.display(), %cut, "cannot truncate the state file after a failed write");
                 inner.is_unsound = true;
             }
             return Err(Error::io("write", &self.path, error));
@@ -339,7 +339,7 @@ impl Store {
 
     fn take_result(&self, inner: &mut Inner, ticket: Ticket, result: io::Result<()>) -> Result<()> {
         if let Err(error) = result {
-            tracing::error!(file = %self.path.display(), %error, "sync failed; written anew");
+            tracing::error!(file = %self.path.display(), %error, "sync failed; rewriting the state file");
             inner.is_unsound = true;
             return self.rewrite(inner);
         }
@@ -349,7 +349,7 @@ impl Store {
             // Without it, damage at the end would pass for a write that was never finished.
             let mark = encode(inner.next_sequence - 1, inner.bytes, inner.synced_bytes, &[]);
             if let Err(error) = self.add(inner, &mark) {
-                tracing::debug!(%error, "no mark of what is synced, this time");
+                tracing::debug!(%error, "cannot write the sync marker of the state file");
             } else {
                 inner.ends_with_mark = true;
                 inner.mark_is_synced = false;

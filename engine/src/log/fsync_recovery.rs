@@ -52,7 +52,7 @@ impl Log {
         self.check_fs_health()?;
         tracing::warn!(
             partition = %self.shared.name, segments = sealed.len() + 1,
-            "a sync failed; what it may have dropped is on disk in fresh files"
+            "a sync failed; the unsynced segments were rewritten to new files"
         );
         let text = "what a failed sync may have dropped is on disk in fresh files";
         self.shared.space.events.note_of(&self.shared.name, EventKind::PartitionHealed, text);

@@ -274,7 +274,7 @@ impl LogShared {
                 let last = file.and_then(|file| self.last_batch(listed, &file, *end));
                 if let Err(error) = &last {
                     segment.stop_mmap_reads();
-                    tracing::warn!(partition = %self.name, %error, "leases end with the close");
+                    tracing::warn!(partition = %self.name, %error, "cannot read the last batch at the close; the leases of the segment become invalid");
                 }
                 self.lease_fence.state.lock().at_close.insert(segment.number(), last.ok());
             }

@@ -440,7 +440,7 @@ impl Log {
             && !self.is_copying_in()
             && let Err(error) = self.leave_end()
         {
-            tracing::debug!(partition = %self.shared.name, %error, "reserved space stays for now");
+            tracing::debug!(partition = %self.shared.name, %error, "cannot release the preallocated end of the segment");
         }
     }
 

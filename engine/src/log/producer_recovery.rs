@@ -274,7 +274,7 @@ impl ProducerRecovery<'_> {
             {
                 // Its file is made anew from its first batch on.
                 let dir = self.shared.dir.display();
-                tracing::warn!(%dir, reason, "a transaction index is not sound");
+                tracing::warn!(%dir, reason, "a transaction index is corrupt");
                 snapshots.remove(&at);
                 continue;
             }
@@ -284,7 +284,7 @@ impl ProducerRecovery<'_> {
                     return Ok(Some((at, Producers::load(&states, i64::MIN, u64::MAX))));
                 }
                 Err(reason) => {
-                    tracing::warn!(file = %path.display(), reason, "a producer snapshot goes");
+                    tracing::warn!(file = %path.display(), reason, "deleting a producer snapshot");
                     remove_snapshot(self.disk, &self.shared.dir, at);
                     snapshots.remove(&at);
                 }
@@ -301,7 +301,7 @@ impl ProducerRecovery<'_> {
         }
         let history = rebuilt.producers.history();
         if let Err(error) = write_snapshot(self.disk, &self.shared.dir, at, &history) {
-            tracing::warn!(partition = %self.shared.name, %error, "no producer snapshot");
+            tracing::warn!(partition = %self.shared.name, %error, "cannot write a producer snapshot");
             remove_snapshot(self.disk, &self.shared.dir, at);
             return;
         }

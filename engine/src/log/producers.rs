@@ -148,7 +148,7 @@ impl LogShared {
                 Ok(entries) => entries,
                 Err(reason) => {
                     let file = names::path(&self.dir, segment.base_offset(), names::TXN_INDEX);
-                    tracing::warn!(file = %file.display(), reason, "made anew from the log");
+                    tracing::warn!(file = %file.display(), reason, "rebuilding a transaction index from the log");
                     super::producer_recovery::aborted_from_log(self, segment)?
                 }
             };
@@ -421,7 +421,7 @@ impl Log {
             }
             Ok(None) => {}
             Err(error) => {
-                tracing::warn!(partition = %self.shared.name, %error, "no producer snapshot");
+                tracing::warn!(partition = %self.shared.name, %error, "cannot write a producer snapshot");
             }
         }
     }
@@ -441,7 +441,7 @@ impl Log {
         let log_end = self.shared.offsets.log_end();
         let taken = self.write_aborted().and_then(|_| self.take_snapshot(log_end));
         if let Err(error) = taken {
-            tracing::warn!(partition = %self.shared.name, %error, "no producer snapshot");
+            tracing::warn!(partition = %self.shared.name, %error, "cannot write a producer snapshot");
         }
     }
 
@@ -535,6 +535,6 @@ pub(super) fn remove_snapshot(disk: &dyn Disk, dir: &Path, offset: i64) {
     if let Err(error) = disk.remove_file(&path)
         && error.kind() != std::io::ErrorKind::NotFound
     {
-        tracing::warn!(file = %path.display(), %error, "a producer snapshot stays for now");
+        tracing::warn!(file = %path.display(), %error, "cannot delete a producer snapshot");
     }
 }

@@ -198,7 +198,7 @@ impl Log {
                 Err(Error::ReadOnly { .. }) => self.suspend(Vec::new(), Some(base_offset)),
                 Err(error) => {
                     let partition = &self.shared.name;
-                    tracing::error!(%partition, %error, "a failed roll stays half done");
+                    tracing::error!(%partition, %error, "cannot remove the files of a segment whose roll failed");
                     self.fail("roll");
                 }
                 Ok(()) => {}

@@ -73,11 +73,11 @@ impl Log {
         if error.kind() == io::ErrorKind::ReadOnlyFilesystem {
             return self.suspend(Vec::new(), None);
         }
-        tracing::error!(partition = %self.shared.name, %error, "cannot cut a failed write away");
+        tracing::error!(partition = %self.shared.name, %error, "cannot truncate the segment after a failed write");
         self.fail("write");
     }
 
-    /// Has a suspended log go on if the file system takes writes again. `void_session` is given if the journal has failed: a
+    /// Has a suspended log go on if the file system is writable again; appends resume. `void_session` is given if the journal has failed: a
     /// cut in a file of that session then undoes what the journal has of a failed write.
     pub(crate) fn resume(&mut self, void_session: Option<u64>) {
         let is_busy = self.is_syncing() || self.copy_in.is_some() || self.failed.is_some();
@@ -96,7 +96,7 @@ impl Log {
         match self.write_suspended(half_made, void_session) {
             Ok(()) => {
                 self.suspended = None;
-                tracing::info!(partition = %self.shared.name, "the file system takes writes again");
+                tracing::info!(partition = %self.shared.name, "the file system is writable again; appends resume");
             }
             Err(
                 Error::ReadOnly { .. } | Error::NoSpace { .. } | Error::TooManyOpenFiles { .. },

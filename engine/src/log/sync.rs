@@ -272,7 +272,7 @@ impl Log {
             if let Err(error) = rewritten {
                 tracing::error!(
                     partition = %self.shared.name, %error,
-                    "what a failed sync may have dropped could not be written anew; appends stop"
+                    "cannot rewrite the unsynced segments after a failed sync; appends stop"
                 );
                 self.fail("sync");
                 return SyncOutcome::Failed;

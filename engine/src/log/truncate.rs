@@ -335,7 +335,7 @@ impl Log {
             // The file is as it was, unless it is the directory that could not be synced.
             Err(Error::NoSpace { path }) if path != self.shared.dir => {
                 let partition = &self.shared.name;
-                tracing::warn!(%partition, "no room for a copy: a segment is cut while it is sent");
+                tracing::warn!(%partition, "truncating a segment that is being sent, since the disk has no room for a copy");
                 Ok(())
             }
             copied => copied,

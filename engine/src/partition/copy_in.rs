@@ -105,7 +105,7 @@ impl Drop for SpoolFile<'_> {
     fn drop(&mut self) {
         if let Err(error) = self.disk.remove_file(&self.path) {
             // The next open of the partition removes it.
-            tracing::debug!(file = %self.path.display(), %error, "stays for now");
+            tracing::debug!(file = %self.path.display(), %error, "cannot remove a spool file");
         }
     }
 }

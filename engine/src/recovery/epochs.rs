@@ -38,7 +38,7 @@ pub(super) fn read(
     if let Some((path, reason)) = lost {
         let epochs = Epochs::new(from_batches(opening, segments)?, log_start, epochs_end);
         let partition = &opening.name;
-        tracing::warn!(%partition, file = %path.display(), reason, "leader epochs are read from the log");
+        tracing::warn!(%partition, file = %path.display(), reason, "rebuilding the leader epoch cache from the log");
         report.indexes_rebuilt.push((path, format!("{reason}; read from the log instead")));
         // If that fails, of a full disk perhaps, the close or the next epoch does it.
         let in_doubt = checkpoint::write_epochs(disk, &opening.dir, epochs.entries()).is_err();

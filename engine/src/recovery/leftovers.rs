@@ -251,7 +251,7 @@ pub(super) fn keep_from(disk: &dyn Disk, path: &Path, position: u64) -> Result<(
     let dir = path.parent().unwrap_or(Path::new("."));
     disk.sync_dir(dir).map_err(|e| Error::io("sync", dir, e))?;
     let (from, to) = (path.display(), kept.display());
-    tracing::warn!(%from, position, %to, "bytes that are no record batch are cut from a log; they are kept");
+    tracing::warn!(%from, position, %to, "truncating bytes that are no record batch; a copy of them is kept");
     Ok(())
 }
 

@@ -296,7 +296,7 @@ fn load_segments(
         if ends {
             // Past the mark nothing was promised, and what survived behind a hole is no log.
             for base in std::mem::take(&mut bases).into_iter().rev() {
-                tracing::warn!(partition = %opening.name, base, "a segment behind the log end goes");
+                tracing::warn!(partition = %opening.name, base, "removing a segment beyond the log end");
                 // Newest first, each on disk before the next: a second power cut must not bring one
                 // back over what is appended now, nor leave one out between others.
                 drop_segment(disk, opening, base)?;

@@ -22,7 +22,7 @@ pub(super) fn finish(opening: &Opening<'_>, disk: &dyn Disk) -> Result<Option<Cu
     let cut = match intent::read(disk, dir)? {
         IntentFile::Intent(cut) if opening.mode == Mode::Clean => {
             // Whoever closed it, perhaps another program, took the log as it was.
-            tracing::warn!(partition = %opening.name, ?cut, "a truncation was passed over");
+            tracing::warn!(partition = %opening.name, ?cut, "ignoring a truncation intent: the directory was closed cleanly since");
             return intent::clear(disk, dir).map(|()| None);
         }
         IntentFile::Intent(cut) => cut,
@@ -32,7 +32,7 @@ pub(super) fn finish(opening: &Opening<'_>, disk: &dyn Disk) -> Result<Option<Cu
         }
         IntentFile::NoIntent | IntentFile::NoFile => return Ok(None),
     };
-    tracing::info!(partition = %opening.name, ?cut, "a truncation that was interrupted is finished");
+    tracing::info!(partition = %opening.name, ?cut, "finished an interrupted truncation");
     // It may be in the page cache only: its writer may have died before the disk had it.
     intent::write(disk, dir, &cut, true).map_err(|error| match error {
         IntentError::Before(error) | IntentError::Unknown(error) => error,

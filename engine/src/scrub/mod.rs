@@ -236,7 +236,7 @@ impl Scrubber {
 
     fn store(&self, kept: &ScrubCheckpoint) {
         if let Err(error) = position::write(self.disk.as_ref(), &self.dir, kept) {
-            tracing::debug!(%error, "where the check is was not stored; a restart checks more again");
+            tracing::debug!(%error, "cannot store the scrubber's position; a restart repeats some checks");
         }
     }
 }

@@ -332,7 +332,7 @@ impl MappedEnd {
                     return;
                 }
                 MapResult::Here(Err(error)) => {
-                    tracing::debug!(%error, "no window on a segment for now");
+                    tracing::debug!(%error, "cannot map the end of a segment");
                     self.forget();
                     self.blocking = REFUSED_WRITES;
                 }

@@ -234,7 +234,7 @@ impl Store {
             _ => file.write_whole(&lines()),
         };
         if let Err(error) = written {
-            tracing::warn!(%error, "how long records stay is not stored");
+            tracing::warn!(%error, "cannot store the retention settings");
         }
         Ok(())
     }
@@ -333,7 +333,7 @@ impl Store {
         drop(topics);
         if let Err(error) = file.write_whole(&lines) {
             // It holds in this session all the same. `store_raised_retention` tries again.
-            tracing::warn!(%error, "how long records stay is not stored");
+            tracing::warn!(%error, "cannot store the retention settings");
         }
     }
 

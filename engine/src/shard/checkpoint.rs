@@ -151,7 +151,7 @@ impl Shard {
             Some(owned.log.shared.offsets.synced())
         };
         if let Err(error) = self.commit.free_files(synced, || Ok(())) {
-            tracing::error!(%error, "the journal's files are not free");
+            tracing::error!(%error, "cannot recycle the journal's files");
         }
         self.states.due |= self.commit.due().remove(&STATE_OWNER);
         let now = self.clock.monotonic();

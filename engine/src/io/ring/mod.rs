@@ -238,7 +238,7 @@ impl RingLane {
     fn break_with(&mut self, e: &io::Error) {
         let errno = e.raw_os_error().unwrap_or(libc::EIO);
         self.state = RingState::Broken(errno);
-        tracing::error!("the io_uring of a shard failed, so what it was doing did too: {e}");
+        tracing::error!("the io_uring of a shard failed, and so did its operations in flight: {e}");
         let failure = || Err(io::Error::from_raw_os_error(errno));
         // The kernel holds references of its own to the files of what it has taken, and may yet read
         // the buffers. What it has not taken is never submitted, since a broken lane does not enter
