@@ -1,4 +1,4 @@
-//! Whether the data directory is still this engine's.
+//! Fences the engine when the data directory is no longer its own.
 //!
 //! Somebody may delete the lock file of a directory that is in use, move the directory, or put another one in its place. An
 //! engine that went on would call records durable that nobody finds again. So it compares what it has locked with what lies

@@ -1,4 +1,4 @@
-//! What a host wants to know and nobody has asked for: a bounded ring of the latest, in memory.
+//! Events for the host, such as damage or a full disk. A bounded ring in memory keeps the latest.
 //!
 //! What happens is noted where it happens, with a number that counts up; the oldest goes when the ring
 //! is full. A reader remembers the number behind the last it has seen, and asks from there on: it is

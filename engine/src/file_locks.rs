@@ -1,4 +1,4 @@
-//! Files that this process has locked.
+//! The files that this process has locked.
 //!
 //! An open-file-description lock lasts until the last descriptor of its description is closed, and a forked process inherits
 //! one. A worker that outlives its parent would keep a directory locked, though it has nothing to do with it. So every fork

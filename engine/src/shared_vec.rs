@@ -1,4 +1,4 @@
-//! Lists that share a buffer, so that one with an item more costs no copy of the others.
+//! Immutable lists that share a buffer, so that a list with one more item needs no copy of the others.
 //!
 //! ```text
 //! buffer   a b c d e f · ·

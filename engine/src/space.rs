@@ -1,5 +1,4 @@
-//! A full disk: appends are refused before it is really full, so that what makes room again always
-//! has some to work in.
+//! Handles a full disk. Appends are refused before it is really full, so that retention and compaction always have room to work.
 //!
 //! While all is well a file of `reserve_bytes` holds that space. When little else is left, appends
 //! are refused ([`Error::NoSpace`]) and the file is emptied: deletions, truncations, checkpoints and

@@ -1,4 +1,4 @@
-//! The copy of one partition, made from what a view sees of it (`view/snapshot.rs`).
+//! Copies one partition for a backup, from a view's snapshot of it (`view/snapshot.rs`).
 //!
 //! Sealed segments never change, so the copy gets further names of the same files, where the file system has hard links. The
 //! last segment is copied up to the end of the log. Both sides may write afterwards: whoever truncates a segment that has two

@@ -1,4 +1,4 @@
-//! Which partition is compacted next, and how fast.
+//! Chooses the next partition to compact, and throttles compaction. Kafka's class for this is `LogCleanerManager`.
 //!
 //! One run at a time: the memory for keys is one budget. The dirtiest partition goes first, of those
 //! whose ratio is over their `min_cleanable_dirty_ratio` or whose records wait for too long (Kafka

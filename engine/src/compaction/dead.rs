@@ -1,4 +1,4 @@
-//! Batches of which nothing stays, told from the map alone: the walk that copies reads their headers only.
+//! Finds the batches of which no record survives from the offset map alone, so that the copy reads only their headers.
 //!
 //! Of each stretch of offsets one bit says whether the newest record of a key lies in it. The bits take the
 //! same little memory however long the log is: the longer, the more offsets share one, which costs a

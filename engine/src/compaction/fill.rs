@@ -1,4 +1,4 @@
-//! Filling the map with the keys of the dirty part.
+//! Builds the offset map from the keys of the dirty part of a log.
 //!
 //! The walk that reads the log's history passes the dirty part anyway, so it fills the map on the way, as if no transaction
 //! had been aborted. Where one was, the dirty part is read again, with what is known then.

@@ -1,4 +1,4 @@
-//! A walk over the batches of one segment that tolerates no fault: what is not whole is not cleaned.
+//! Scans the batches of one segment for compaction. It fails at any corruption, so that a damaged segment is never compacted.
 
 #![forbid(unsafe_code)]
 

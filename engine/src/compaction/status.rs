@@ -1,4 +1,4 @@
-//! What is known of a partition's compaction.
+//! The status of a partition's compaction.
 
 #![forbid(unsafe_code)]
 

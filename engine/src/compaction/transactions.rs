@@ -1,4 +1,4 @@
-//! What compaction must know of transactions and idempotent producers.
+//! The state of transactions and idempotent producers that compaction needs.
 //!
 //! One walk over the log's headers, up to the log end, finds which transactions were
 //! aborted, where one is still open, and the last batch of each producer. Of what was compacted before it checks

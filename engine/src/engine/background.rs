@@ -1,4 +1,4 @@
-//! What an engine does by itself, job by job, and the threads that do it.
+//! The engine's background jobs, and the threads that run them.
 
 #![forbid(unsafe_code)]
 

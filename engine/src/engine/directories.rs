@@ -1,4 +1,4 @@
-//! Making and removing the directories of partitions.
+//! Creates and removes the directories of partitions.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Closing an engine whose last owner let go of it in one of its own callbacks.
+//! Closes an engine whose last handle was dropped in one of its own callbacks.
 
 #![forbid(unsafe_code)]
 

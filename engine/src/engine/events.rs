@@ -1,4 +1,4 @@
-//! What an engine tells of itself beside its figures: what happened.
+//! Reports the engine's settings, events and memory.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Topic ids, also where `partition.metadata` does not add up.
+//! Reads topic ids, also if a `partition.metadata` is corrupt.
 //!
 //! Settings, values, consumer groups' offsets and journals name a topic by its id. So it is found again: from the topic's
 //! other partitions, then from whatever else is stored with it.

@@ -1,4 +1,4 @@
-//! The engine as the directory of a broker in an Apache Kafka cluster: what the broker may tell the controllers of it.
+//! The calls for a broker of an Apache Kafka cluster: what it may report to the controllers about its log directory.
 
 #![forbid(unsafe_code)]
 

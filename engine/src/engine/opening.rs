@@ -1,4 +1,4 @@
-//! Opening partitions: on their first touch, and again after they were parked.
+//! Opens partitions on first use, and again after they were parked.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Making and deleting single partitions of topics.
+//! Creates and deletes single partitions of topics.
 //!
 //! Before a partition is made, deleted ones leave the checkpoint files. Otherwise a new partition of the same
 //! name would begin where the old one did, after a crash.

@@ -1,4 +1,4 @@
-//! An engine that its host runs: no threads of its own, but turns when the host polls.
+//! Lets the host run the engine: it has no threads of its own, and works when the host polls it.
 //!
 //! ```text
 //! host:  poll(budget) ─▶ turns of shards ─▶ deadlines and chores that are due ─▶ shards rest

@@ -1,4 +1,4 @@
-//! Settings of topics and rounds of retention: what the engine offers of them.
+//! The engine's calls for the settings of topics and for retention.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Checks for bit rot: what the engine offers of them.
+//! The engine's calls for scrubbing, the check for bit rot.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The shards of a data directory: each with its lane, its journal and the way out for what it retires.
+//! Builds the shards of a data directory, each with its I/O lane and its journal.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Opening a data directory: what the last session left there, and the parts of an engine.
+//! Opens a data directory: reads what the last session left there, and builds the parts of the engine.
 
 #![forbid(unsafe_code)]
 

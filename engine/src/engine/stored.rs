@@ -1,4 +1,4 @@
-//! What the offset checkpoints of a directory say when it is opened, and what they tell of losses.
+//! Reads the offset checkpoints of a directory at the open, and reports the losses that they show.
 //!
 //! One that does not add up takes nothing else with it: what it said is found in the logs as far as they have it.
 

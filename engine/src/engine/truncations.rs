@@ -1,5 +1,5 @@
-//! The end of a truncation that a crash interrupted: what the directory has besides the partition's files;
-//! and the end of the journals that such truncations, and recoveries, were made from.
+//! Completes an interrupted truncation in the directory's checkpoints and journals, and removes the journals of earlier sessions when
+//! recovery no longer needs them.
 
 #![forbid(unsafe_code)]
 

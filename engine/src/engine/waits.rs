@@ -1,4 +1,4 @@
-//! Waiting for records and offsets, in ways that can be ended before their time.
+//! Waits for records and offsets that can be cancelled.
 
 #![forbid(unsafe_code)]
 

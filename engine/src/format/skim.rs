@@ -1,5 +1,5 @@
-//! Records read in passing: their deltas, and whether they have a key, without ever holding a whole one. So a batch
-//! may inflate to gigabytes and takes 64 KiB of memory to be looked through.
+//! Scans records as a stream, for their deltas and whether they have a key. It never holds a whole record, so a batch that inflates to
+//! gigabytes takes 64 KiB of memory.
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! What a leader checks of a client's batch, and what it puts right: Kafka's `LogValidator`, in one pass over the
-//! records and without a copy of them.
+//! Validates a client's batch at the leader, and corrects its header. It does what Kafka's `LogValidator` does, in one pass over the
+//! records and without copying them.
 //!
 //! | found | what becomes of it |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The journal's side: what logs have new goes into frames, or is synced; what has come back is told.
+//! The thread of a segment journal: writes new bytes to the journal or syncs their segments, then reports durable offsets.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The rule by which a check beside a writer tells damage from work in progress.
+//! Tells corruption from a concurrent writer's work in progress, by repeating a check until its findings are stable.
 //!
 //! A look at files takes time, and the writer does not wait for it. So a look can put together a state that never existed: an index
 //! from before a truncation and a log from after it. One rule covers all such races, whatever the writer does:

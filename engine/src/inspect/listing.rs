@@ -1,4 +1,4 @@
-//! Which files a partition has at one time, and which of them the check of one segment rests on.
+//! Lists the files of a partition at one time, and identifies those on which the check of one segment depends.
 //!
 //! | what a writer does | what differs afterwards |
 //! |---|---|
@@ -8,7 +8,7 @@
 //! | truncates, resets | the successor is missing or another file, since newer segments go first; for the last one the file of intents |
 //! | opens or closes the directory, or dies | the lock and the files of the session |
 //!
-//! The basis of a sealed segment has nothing that changes with work on other segments, so its damage is confirmed beside any writer.
+//! The version of a sealed segment has nothing that changes with work on other segments, so its damage is confirmed beside any writer.
 
 #![forbid(unsafe_code)]
 
@@ -106,7 +106,7 @@ impl Listing {
         self.logs.iter().map(|(base, _)| *base)
     }
 
-    /// The basis of the segment that has an offset. `None` if there is none, or if it or the next one went while they were listed.
+    /// The version of the segment that has an offset. `None` if there is none, or if it or the next one went while they were listed.
     pub(super) fn segment_version_at(&self, offset: i64) -> Option<SegmentVersion> {
         let next = self.logs.partition_point(|(base, _)| *base <= offset);
         let (base, log) = *self.logs.get(next.checked_sub(1)?)?;

@@ -99,7 +99,7 @@ impl Subject for Check<'_, '_> {
         let PartitionLocation { disk, dir, data_dir, is_live, .. } = *self.place;
         let session =
             WriterState { is_live: is_live(), files: SessionFiles::read(disk, data_dir)? };
-        // Once a writer has come the directory counts as in use, so that further ones change no basis of a sealed segment.
+        // Once a writer has come the directory counts as in use, so that further ones change no version of a sealed segment.
         let is_first = self.first.is_none_or(|(first, _)| first == session);
         let listing = Listing::read(disk, dir, session, is_first && session.is_closed(self.state))?;
         self.first.get_or_insert((session, listing.bases().next_back().unwrap_or(i64::MAX)));

@@ -1,4 +1,4 @@
-//! Whether a file system still writes.
+//! Detects a file system that has stopped writing.
 //!
 //! When ext4's journal is aborted by a failed write, an fdatasync that comes after may find its
 //! transaction gone and say that all is well: the data is on the disk, the size and the extents that

@@ -1,4 +1,4 @@
-//! Whether appends and reads may go through mapped files here, and how much they may map.
+//! Decides whether appends and reads may use memory-mapped files here, and how much they may map.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Small reads of a file that is read often, from memory that is the file's: they cost no system call.
+//! Serves small reads of a frequently read file from a memory mapping, without a system call.
 //!
 //! A look at a page that the disk cannot give raises SIGBUS, which `sigbus.rs` turns into a failed look. That and waits for the disk are kept
 //! rare: for each [`CHUNK_BYTES`] the kernel is asked whether it is in memory (`mincore`, then `MADV_POPULATE_READ`, which fails where a look

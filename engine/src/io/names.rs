@@ -1,4 +1,4 @@
-//! Names in a file system of the operating system.
+//! Operations on names in the operating system's file system.
 //!
 //! An engine works in the directory that it has opened. Somebody may move that elsewhere, and put another one in its place:
 //! so paths below the directory are looked up from its descriptor, and still lead to the engine's own files.

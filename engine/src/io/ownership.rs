@@ -1,4 +1,4 @@
-//! What root makes in a directory of another user belongs to that user.
+//! Gives a file that root creates in another user's directory to that user.
 //!
 //! An operator runs a command as root on the directory of a service, which has a user of its own. A file of root in it would
 //! lock the service out.

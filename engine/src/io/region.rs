@@ -1,4 +1,4 @@
-//! A stretch of a file in memory. This is the only place where the engine maps a file, so each mapping is in the budget of the process
+//! A memory-mapped range of a file. This is the only place where the engine maps a file, so each mapping is in the budget of the process
 //! (`budget.rs`) and guarded against SIGBUS (`sigbus.rs`).
 
 use super::budget::{Access, Share};

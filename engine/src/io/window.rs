@@ -1,4 +1,4 @@
-//! A stretch of a file that is mapped into memory, for appends without a system call.
+//! A memory-mapped range of a file, for appends without a system call.
 //!
 //! A write to a page that the file system cannot give raises SIGBUS. `sigbus.rs` makes a failed write of that, and it is kept rare: the
 //! blocks are reserved before the stretch is mapped, and its pages are brought in by `MADV_POPULATE_WRITE` (Linux 5.14), which fails where

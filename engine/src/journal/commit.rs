@@ -5,8 +5,8 @@
 //! a journal file is full ─▶ the segments that it has entries of are synced, a few at once ─▶ the file is free again
 //! ```
 //!
-//! Shards commit their partitions by it, and [`crate::hosted`] the logs whose segments the host writes. Who owns a log is a
-//! number here: a partition's place in its shard, or the host's log.
+//! Shards use this for their partitions, and [`crate::hosted`] for the logs whose segments the host writes. A log is known here by a
+//! number, its *owner*: the slot of a partition in its shard, or the id of the host's log.
 
 #![forbid(unsafe_code)]
 
@@ -46,10 +46,10 @@ pub(crate) struct Committer {
     done: Vec<Done>,
 }
 
-/// What came back from the disk.
+/// The frames and syncs that have completed.
 #[derive(Default)]
 pub(crate) struct Reaped {
-    /// What frames that count mean for the owners of logs, in order.
+    /// What the committed frames mean for each log, in order.
     pub(crate) marks: Vec<(usize, Mark)>,
     /// The journal has failed just now: it makes nothing durable any more.
     pub(crate) lost: Option<io::Error>,
@@ -176,11 +176,11 @@ impl Committer {
         self.alive.check()
     }
 
-    /// Takes what has finished; true if there was anything.
+    /// Collects completed frames and syncs. Returns true if there were any.
     pub(crate) fn reap(&mut self, reaped: &mut Reaped) -> bool {
         self.lane.reap(&mut self.done);
         let any = !self.done.is_empty();
-        // After all of them: one question answers for every sync that has come back.
+        // One health check after all completions covers every sync among them.
         let mut alive = None;
         for Done { token, result, buffer } in self.done.drain(..) {
             if token & FRAME_TOKEN != 0 {
@@ -212,7 +212,7 @@ impl Committer {
         self.ended = true;
     }
 
-    /// Something is synced now that the journal has entries of, or gone.
+    /// Notes that a log with entries in the journal was synced or removed.
     pub(crate) fn note_progress(&mut self) {
         self.ended = true;
     }
@@ -277,13 +277,14 @@ fn is_alive(alive: &mut HealthProbe) -> bool {
     checked.is_ok()
 }
 
-/// Takes what is on its way to a segment, to make it durable sooner than the segment is.
+/// The write-ahead side of an append: it takes bytes that are being written to a segment, and makes them durable before the segment is
+/// synced.
 pub(crate) trait Ahead {
-    /// Takes a stretch of the log. False if it cannot: then only a sync makes it durable.
+    /// Takes a range of the log. Returns false if it cannot, and then only a sync makes the range durable.
     fn take(&mut self, stretch: &EntryRef<'_>, bytes: &[u8]) -> bool;
 }
 
-/// A committer, for the stretches of one log.
+/// Adds the ranges of one log to a committer.
 pub(crate) struct Sink<'a> {
     pub(crate) commit: &'a mut Committer,
     pub(crate) owner: usize,

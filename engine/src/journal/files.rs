@@ -1,4 +1,4 @@
-//! The files of a journal: their names, and how they are made.
+//! Names and preallocates the files of a journal.
 
 #![forbid(unsafe_code)]
 
@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 /// Files of one lane at most: one that is written, others that wait for their checkpoint. The more, the
 /// less of a lane is read when only the process died.
 pub(crate) const FILES: u16 = 8;
-/// Files of a lane that begins. Whoever makes little durable shall not pay with disk space for much.
+/// The number of files that a lane starts with, so that a light workload needs little disk space.
 const FILES_FIRST: u16 = 2;
 pub(super) const PREFIX: &str = "loglane-journal-";
 /// What is written at a time when a file is made.
 const FILL_BYTES: usize = 256 << 10;
 
-/// What files a lane wants: its first ones, or as many again.
+/// A lane's request for files: its first ones, or as many again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct JournalOrder {
     /// How many it has.
@@ -60,10 +60,9 @@ const FILE_BYTES_MIN: u64 = 32 << 10;
 /// Frames larger than this gain nothing.
 const BUFFER_BYTES_MAX: u64 = 512 << 10;
 
-/// Makes the files of a lane that are ordered: the first of at most `file_bytes` each, so that all a lane
-/// may get take a small part of what is free. Written with zeros from end to end and synced, because a
-/// write to a block that was never written changes metadata, and costs a second flush each time. It takes seconds on a slow disk,
-/// so `goes_on` is asked after each piece: if it says no, no file is left.
+/// Creates the files that a lane has requested. The first ones have at most `file_bytes` each, and all that a lane may get take a small
+/// part of the free space. They are filled with zeros and synced, because the first write to a block changes metadata and so costs a second
+/// flush. That takes seconds on a slow disk, so `goes_on` is called after each piece. If it returns false, no file is left.
 pub(crate) fn create_files(
     disk: &dyn Disk,
     (dir, session, lane): (&Path, u64, u32),
@@ -93,7 +92,7 @@ pub(crate) fn create_files(
     });
     if synced.is_err() {
         for number in order.numbers() {
-            // What was made takes space that somebody needs.
+            // The files that were created are removed, since others need the space.
             let _ = disk.remove_file(&path(dir, session, lane, number));
         }
     }

@@ -1,5 +1,4 @@
-//! The bytes of a journal file (docs/FORMAT.md, "Journal"). Integers are little-endian: nobody but
-//! this engine reads them.
+//! The format of a journal file (docs/FORMAT.md, "Journal"). Integers are little-endian, since only this engine reads them.
 //!
 //! ```text
 //! file   header block │ frame │ frame │ …          frames start at multiples of BLOCK_BYTES
@@ -15,9 +14,9 @@ use crate::format::{Batch, crc32c};
 use crate::topic::TopicPartition;
 use uuid::Uuid;
 
-/// Of a file's header block.
+/// The magic number of a file's header block.
 const FILE_MAGIC: &[u8; 8] = b"LGLNJRN1";
-/// Of a frame.
+/// The magic number of a frame.
 const FRAME_MAGIC: u32 = u32::from_le_bytes(*b"LGF1");
 /// Bytes of a frame before its batches.
 pub(super) const FRAME_HEADER_BYTES: usize = 64;
@@ -64,7 +63,7 @@ impl FileHeader {
     }
 }
 
-/// What stands before a frame's batches.
+/// The header of a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct FrameHeader {
     pub(super) session: u64,
@@ -102,7 +101,7 @@ impl FrameHeader {
         bytes
     }
 
-    /// Reads a header; whether it holds shows with its table, in [`FrameHeader::holds`].
+    /// Decodes a header. [`FrameHeader::holds`] validates it together with its table.
     pub(super) fn decode(bytes: &[u8]) -> Option<FrameHeader> {
         let mut at = Get { bytes: bytes.get(..FRAME_HEADER_BYTES)?, at: 0 };
         if at.u32()? != FRAME_MAGIC {
@@ -126,7 +125,7 @@ impl FrameHeader {
     }
 }
 
-/// What an entry says.
+/// The kind of an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum EntryKind {
     /// Batches that stand at `position` of a segment.
@@ -213,7 +212,7 @@ impl Entry {
     }
 }
 
-/// What an entry says of a stretch of a log; the writer's form of [`Entry`], without a copy.
+/// An [`Entry`] that borrows its fields, for the writer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EntryRef<'a> {
     pub(crate) kind: EntryKind,

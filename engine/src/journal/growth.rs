@@ -1,7 +1,6 @@
-//! More files for a journal, made beside the work of whoever writes it.
+//! Preallocates more journal files in the background.
 //!
-//! To fill files from end to end takes a while, so a thread does it. Until the first ones are there a durable append syncs
-//! its segment.
+//! Filling files with zeros takes a while, so a thread does it. Until the first files exist, a durable append syncs its segment.
 
 #![forbid(unsafe_code)]
 
@@ -14,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
-/// How long a journal goes on with the files it has after more could not be made.
+/// The backoff after more files could not be created.
 const RETRY: Duration = Duration::from_secs(10);
 
 /// Where the files of a lane come from.
@@ -67,7 +66,7 @@ impl Growth {
             waker.wake();
         };
         if self.maker.beside {
-            // If there is no thread, the channel tells.
+            // If the thread cannot be started, the closed channel reports that.
             drop(start_thread("loglane-journal", make));
         } else {
             make();
@@ -92,7 +91,7 @@ impl Growth {
         Some(made)
     }
 
-    /// Ends the making of files, and waits for that: they must not appear in a directory that somebody else has by then.
+    /// Stops the preallocation and waits for its thread, so that no file appears in the directory after another process has opened it.
     pub(super) fn end(&mut self) {
         self.has_ended.store(true, Ordering::Relaxed);
         if let Some(coming) = self.coming.take() {

@@ -1,9 +1,8 @@
-//! The journal: one device write makes every partition of a tick durable.
+//! The journal is the engine's write-ahead log: one device write makes all partitions of a tick durable.
 //!
-//! Each shard has a *lane*: a few files of fixed size beside the partition folders, written once
-//! from end to end when they are made and then again and again, so that a write changes no metadata
-//! and needs no flush of it. What a tick appends for callers who wait for the disk goes into one
-//! *frame*, which is one write, durable when it completes.
+//! Each shard has a *lane*: a few files of fixed size beside the partition folders. They are filled with zeros once and then overwritten in
+//! turn, so that a write changes no metadata and needs no flush of it. The durable appends of a tick go into one *frame*, which is one
+//! write, and is durable when it completes.
 //!
 //! ```text
 //! append ─▶ segment (page cache) ─┐
@@ -136,14 +135,14 @@ struct OpenFrame {
     marks: Vec<(usize, Mark)>,
 }
 
-/// A frame on its way.
+/// A frame in flight.
 struct Frame {
     sequence: u64,
     done: bool,
     marks: Vec<(usize, Mark)>,
 }
 
-/// What a frame that counts means for a partition.
+/// What a committed frame means for a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Mark {
     /// Everything below the offset is durable.
@@ -157,11 +156,11 @@ pub(crate) enum Mark {
 /// Whether the journal takes entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Availability {
-    /// Yes, if there is room in the frame.
+    /// It takes them if the frame has room.
     Ready,
     /// Not until a frame completes or a file is free: both will happen.
     Busy,
-    /// No: only a sync of the segments makes anything durable.
+    /// It is off, and only a sync of the segments makes anything durable.
     Off,
 }
 
@@ -309,7 +308,7 @@ impl Journal {
         })
     }
 
-    /// Turns to a free file; the one before is full from then on.
+    /// Switches to a free file. The previous one counts as full from then on.
     fn begin_file(&mut self) -> bool {
         // The oldest: what stays on disk is then the end of the lane's history, without a hole.
         let free = self.files.iter().enumerate().filter(|(_, f)| f.state == FileState::Free);
@@ -462,7 +461,7 @@ impl Journal {
         let mut all_before = true;
         for file in full {
             file.needs.retain(|owner, up_to| synced(*owner).is_some_and(|synced| synced < *up_to));
-            // Oldest first: a cut stays as long as what it undoes.
+            // The oldest file is freed first, so that a truncation entry outlives the entries that it cancels.
             all_before &= file.needs.is_empty();
             if all_before || file.needs.is_empty() && planted(Bug::RecycledOutOfOrder) {
                 file.state = FileState::Free;

@@ -1,9 +1,8 @@
-//! Reading journals after a crash: which bytes of which segments they hold.
+//! Replays the write-ahead log after a crash: finds out which bytes of which segments the journals hold.
 //!
-//! Files are grouped into lanes and read in the order they were written. A lane ends at the first
-//! frame that is not whole: frames behind it may have reached the disk first, but were not
-//! acknowledged. If one of them says that the missing frame was durable, then it is not the end but
-//! damage, and what follows counts all the same.
+//! Files are grouped into lanes, and read in the order in which they were written. A lane ends at its first torn frame: later frames may
+//! have reached the disk, but were not acknowledged. If one of them records that the torn frame was durable, that frame is corrupt and not
+//! the end, and the later frames are replayed too.
 
 #![forbid(unsafe_code)]
 
@@ -127,7 +126,7 @@ pub(crate) fn blank(disk: &dyn Disk, paths: &[PathBuf]) -> Result<()> {
     Ok(())
 }
 
-/// Journal files; and whether each was begun, which those are not that come first.
+/// The journal files, oldest first, each with whether it has a header. Files without one come first.
 fn oldest_first<'a>(disk: &dyn Disk, paths: &'a [PathBuf]) -> Result<Vec<(bool, &'a PathBuf)>> {
     let mut ordered = Vec::new();
     for path in paths {
@@ -291,7 +290,7 @@ fn read_frames(begun: &StartedFile, number: usize, frames: &mut Vec<LocatedFrame
                 });
                 at += header.total_bytes();
             }
-            // One that tore, or one of an earlier generation: the next may still be whole.
+            // The frame is torn, or of an earlier generation. The next one may still be intact.
             None => at += BLOCK_BYTES,
         }
     }

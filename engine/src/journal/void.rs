@@ -1,8 +1,8 @@
-//! Telling a restart that journals of earlier sessions do not count past a cut.
+//! Keeps a restart from replaying the journals of earlier sessions past a truncation.
 //!
-//! A session's own journal takes a cut as an entry. It cannot for entries of earlier sessions: its files
-//! are begun again while theirs may still be there. So such a cut has a small file of its own, with a
-//! session number between theirs and the present one, and goes when they go.
+//! A session records a truncation as an entry of its own journal. That does not work against entries of earlier sessions, because its files
+//! are reused while theirs may still exist. So such a truncation gets a small file of its own, with a session number between theirs and the
+//! current one, and is removed together with their files.
 
 #![forbid(unsafe_code)]
 

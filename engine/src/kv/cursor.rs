@@ -1,4 +1,4 @@
-//! A consumer group's place in a partition, and its bytes as a value of the group.
+//! The committed offset of a consumer group in a partition, and its encoding as a value.
 //!
 //! ```text
 //! key    4 partition (big-endian) · topic

@@ -1,5 +1,5 @@
-//! Small values by key, durable in order with the appends of their partition: votes and terms of a
-//! Raft host, the committed offsets of consumer groups.
+//! A small key-value store whose changes are durable in order with the appends of their partition. It holds the votes and terms of a Raft
+//! host, and the committed offsets of consumer groups.
 //!
 //! All of a directory's values are in memory and in one file beside the partition folders, which is
 //! to them what segments are to records: a change is written there (page cache) when it is made, a

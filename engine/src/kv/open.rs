@@ -1,4 +1,4 @@
-//! From the file and the journals that an earlier life left to the values of a directory.
+//! Recovers the key-value store from the state file and the journals of the previous session.
 //!
 //! After a clean close the file is complete. Otherwise its whole records, and those that a journal
 //! has, each count once, in the order of their numbers; then all values go to a fresh file, which is

@@ -1,4 +1,4 @@
-//! Reading a state file: where it ends, and what in it is not what was written.
+//! Scans a state file, and finds its end and any corruption.
 //!
 //! Records follow each other. The first one that does not hold is the end of the file, if nothing
 //! says that it was synced: writes are torn anywhere. If the header, or a later record, says so, it

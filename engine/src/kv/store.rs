@@ -1,5 +1,4 @@
-//! The open state file: changes go to its end, syncs cover them, and when it has grown to several
-//! times what it holds it is written anew.
+//! The open state file. Changes are appended and synced, and the file is compacted when it has grown to several times its live content.
 //!
 //! Shared by the shards of a directory, under one lock. A write is one `pwrite` of the page cache; a
 //! rewrite syncs under the lock, and is rare.

@@ -1,5 +1,5 @@
-//! Groups and truncations: a group that had read further than a log goes now goes on at its new end, and so reads the
-//! records that come next.
+//! Lowers committed offsets at a truncation: a group that had read past the new log end resumes there, and so reads the records that come
+//! next.
 //!
 //! Cursors are lowered here. Groups in `__consumer_offsets` are records of another log, which the engine does not read:
 //! for them each partition keeps its lowest end, until somebody has lowered them too (`engine/handover.rs`).

@@ -1,4 +1,4 @@
-//! The search for the first record of a time.
+//! Finds the first record at or after a timestamp.
 
 #![forbid(unsafe_code)]
 

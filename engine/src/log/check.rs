@@ -1,5 +1,4 @@
-//! No bad byte leaves by sendfile: what a fetch found is checked before it goes out, once; and again
-//! whatever a scrub has found to be something else since.
+//! Verifies checksums before bytes leave by sendfile. A fetch checks each range once, and again if the scrubber has found corruption since.
 
 #![forbid(unsafe_code)]
 
@@ -15,7 +14,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// What a second look at a whole segment found.
+/// The result of checking a whole segment again.
 #[derive(Debug, Default)]
 pub(crate) struct Recheck {
     pub(crate) batches: u64,
@@ -28,7 +27,7 @@ pub(crate) struct Recheck {
 /// Most bytes that are checked for a fetch that must not wait for long: the disk gives them in one read.
 const QUICK_BYTES: u32 = 64 << 10;
 
-/// Bytes told at a time.
+/// The bytes between two reports of progress.
 const TOLD_BYTES: u64 = 64 << 10;
 
 /// A stretch of whole batches that a fetch found in a segment.
@@ -43,7 +42,7 @@ pub(super) struct BatchRange {
 }
 
 impl LogShared {
-    /// Checks what of a stretch was not checked since the open. Cuts it short before damage.
+    /// Checks the part of a range that was not checked since the open, and ends the range before any damage.
     ///
     /// # Errors
     /// [`Error::Damaged`] if its first batch is damaged; [`Error::Io`]; [`Error::Timeout`] without patience for so many bytes.
@@ -123,7 +122,7 @@ impl LogShared {
             return Ok(None);
         }
         let file = match opened {
-            // Its own: hints about how it is read are not for those who fetch.
+            // The check has its own descriptor, so that its read-ahead hints do not affect fetches.
             Ok(file) => passing(&file),
             Err(e) if e.kind() == ErrorKind::NotFound && self.is_deleting(segment) => {
                 return Ok(None);

@@ -1,4 +1,4 @@
-//! Closing a log so that Kafka can open it without recovery: alone, or with others that share one sync.
+//! Closes a log cleanly, so that Kafka can open it without recovery. Many logs can share one sync of the file system.
 //!
 //! ```text
 //! alone       everything written ─▶ each file synced
@@ -20,7 +20,7 @@ pub(crate) type SharedSync = std::result::Result<(), i32>;
 pub(super) struct Closing {
     /// Appends are refused from then on.
     begun: bool,
-    /// The epochs are written, and wait for their name.
+    /// The leader epoch checkpoint is written to its temporary file, which is still to be renamed.
     epochs_staged: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The bytes of a lease in one piece of memory, for hosts that parse batches themselves.
+//! Copies the bytes of a lease into one buffer, for hosts that parse batches themselves.
 //!
 //! They are read and not mapped: a mapped page that the disk cannot give, or that a truncation cuts away, would end the
 //! process while the host looks at it.
@@ -89,8 +89,8 @@ impl Idle {
         Idle(VecDeque::new())
     }
 
-    /// The latest that fits, since the processor's caches may still have it. None that is more than twice as large: a
-    /// lease may be held for long.
+    /// Takes the most recent buffer that fits, since the processor's caches may still have it. It takes none that is more than twice as
+    /// large, since a lease may be held for long.
     fn take(&mut self, room: usize) -> Option<Vec<u8>> {
         let fits = |memory: &Vec<u8>| (room..=2 * room).contains(&memory.len());
         let latest = self.0.iter().rposition(fits)?;

@@ -1,5 +1,5 @@
-//! Batches that the caller's thread writes behind the tail of the active segment. The log gives room for them, and counts them
-//! when they are there; in between other appends to it wait.
+//! Appends in which the caller's thread writes the batches behind the tail of the active segment. The log reserves the range, and publishes
+//! it when it is written. Other appends to the log wait meanwhile.
 //!
 //! ```text
 //! shard   begin    duplicates, sequences, epochs and offsets from the headers; roll if due ─▶ a gate
@@ -45,7 +45,7 @@ pub(crate) struct CopyRequest {
 }
 
 impl CopyRequest {
-    /// The order, in as many parts as it takes segments: a follower's offsets may be too far apart for one.
+    /// Splits the request by segments, since a follower's offsets may be too far apart for one.
     pub(crate) fn in_segments(self) -> Vec<CopyRequest> {
         let CopyRequest { batches, bytes, origin } = self;
         let is_far = |first: &BatchHeader, last: &BatchHeader| {
@@ -75,7 +75,7 @@ impl CopyRequest {
     }
 }
 
-/// What the log says to an order.
+/// The log's response to a [`CopyRequest`].
 pub(crate) enum CopyAdmission {
     /// It has these batches already.
     Duplicate(Written),
@@ -128,7 +128,7 @@ impl Log {
         self.copy_in.is_some()
     }
 
-    /// Takes an order, and gives room for it at the tail.
+    /// Validates a request, and reserves its range at the tail.
     ///
     /// # Errors
     /// [`Error::Busy`] while another copy has the tail; those of an append.
@@ -195,7 +195,7 @@ impl Log {
         Ok(CopyAdmission::Room(Reservation { file, path, batches, position, written, gate }))
     }
 
-    /// The batches' headers as they will be, each with its place in the order.
+    /// The batches' headers as they will be, each with its place in the request.
     fn placed(&self, order: &CopyRequest, log_end: i64) -> Result<Vec<(BatchHeader, u32)>> {
         let leader_epoch = match order.origin {
             AppendOrigin::Leader(epoch)
@@ -229,7 +229,7 @@ impl Log {
         Ok(placed)
     }
 
-    /// The receipt of a client's order whose batches are all remembered.
+    /// The receipt of a client's request whose batches are all remembered.
     fn duplicate_of_order(&self, order: &CopyRequest) -> Result<Option<Written>> {
         let AppendOrigin::Leader(epoch) = order.origin else { return Ok(None) };
         let found = self.duplicates_of(order.batches.iter().map(|incoming| incoming.header));

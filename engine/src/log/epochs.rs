@@ -1,4 +1,4 @@
-//! Which leader wrote from which offset on: Kafka's leader epoch cache.
+//! The leader epoch cache: the start offset of each leader epoch. Kafka's class for this is `LeaderEpochFileCache`.
 //!
 //! Invariant: epochs and start offsets both rise strictly from entry to entry.
 //!
@@ -39,7 +39,7 @@ impl Epochs {
         self.entries.last().map(|(epoch, _)| *epoch)
     }
 
-    /// Notes that `epoch` begins at `start`. True if that is news.
+    /// Notes that `epoch` begins at `start`. Returns true if that changes the cache.
     ///
     /// An entry that starts at or after `start`, or whose epoch is not lower, is contradicted by
     /// the new one and goes (Kafka `LeaderEpochFileCache.maybeTruncateNonMonotonicEntries`).
@@ -80,8 +80,8 @@ impl Epochs {
         self.entries.get(after.checked_sub(1)?).map(|(epoch, _)| *epoch)
     }
 
-    /// The largest epoch at or below `epoch`, and the offset where it ends: what a follower compares
-    /// with its own log to find where the two part (Kafka `endOffsetFor`).
+    /// The largest epoch at or below `epoch`, and the offset where it ends: what a follower compares with its own log to find where the two
+    /// diverge (Kafka `endOffsetFor`).
     pub(crate) fn end_offset_for(&self, epoch: i32, log_end: i64) -> Option<(i32, i64)> {
         let latest = self.latest()?;
         if epoch == latest {

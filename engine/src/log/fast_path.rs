@@ -1,8 +1,7 @@
-//! The short way of an append: one small batch without a producer, into the mapped end of the segment.
+//! The fast path of an append: it copies one small batch without a producer id into the mapped end of the segment.
 //!
-//! It copies the batch, indexes it and publishes it. What else an append has to look at (free space, the roll, checkpoints) an
-//! append of the long way looks at for a stretch of bytes ahead. So the short way ends after that stretch, and with anything
-//! else that happens to the log.
+//! It copies the batch, indexes it and publishes it. The slow path has checked everything else, such as free space, the roll and
+//! checkpoints, for a number of bytes ahead. The fast path ends after these bytes, and whenever anything else happens to the log.
 
 #![forbid(unsafe_code)]
 
@@ -13,21 +12,21 @@ use crate::format::{BatchHeader, STAMPED_BYTES, ValidationRules, stamp_head};
 use crate::io::file_bytes_max;
 use std::sync::Arc;
 
-/// How far ahead the long way looks.
+/// For how many bytes ahead the slow path checks.
 const BYTES: u32 = if cfg!(test) { 1 << 10 } else { 256 << 10 };
 /// Index entries that so many bytes can make, and more.
 const INDEX_ENTRIES: usize = 256;
 
-/// A batch for the short way.
+/// A batch for the fast path.
 #[derive(Clone, Copy)]
 pub(crate) enum FastBatch<'a> {
     /// The caller has compared it with the settings of the topic.
     Checked(&'a [u8]),
-    /// This process has built it. It goes the short way if the topic asks nothing of its records.
+    /// This process has built it. It takes the fast path if the topic asks nothing of its records.
     Built(&'a [u8]),
 }
 
-/// What was looked at ahead.
+/// What the slow path has checked in advance.
 pub(super) struct Lookahead {
     /// Bytes that are left of it.
     bytes: u32,
@@ -40,7 +39,7 @@ pub(super) struct Lookahead {
 }
 
 impl Log {
-    /// Looks at what appends need, for some bytes ahead.
+    /// Checks the conditions of appends for some bytes ahead.
     pub(super) fn look_ahead(&mut self) {
         self.lookahead = None;
         if !self.active.mapped.is_mapped() || self.check_usable().is_err() || self.wants_cut() {
@@ -66,7 +65,7 @@ impl Log {
         }
     }
 
-    /// Appends one batch as its leader. `None` if it has to go the long way; then nothing has happened.
+    /// Appends one batch as its leader. `None` if it has to take the slow path; then nothing has happened.
     #[inline]
     pub(crate) fn append_fast(
         &mut self,

@@ -1,4 +1,4 @@
-//! A fetch: the way from an offset to the bytes of whole batches, in one or more segments. It takes no lock that a writer holds.
+//! A fetch: finds the file ranges of whole batches from an offset on, in one or more segments. It takes no lock that a writer holds.
 //!
 //! A fetch loads the offsets, then the segment list, then a segment's tail: the writer publishes
 //! them in the opposite order, so whatever offset a reader has seen, its bytes are there.
@@ -77,7 +77,7 @@ pub(super) fn too_slow() -> Error {
     Error::Timeout { what: "a fetch that must not wait for the disk" }
 }
 
-/// What a read of bytes in memory alone says of others.
+/// Turns the error of a non-blocking read, whose bytes are not in the page cache, into [`too_slow`].
 fn as_would_block(error: Error) -> Error {
     match error {
         Error::Io { source, .. } if source.kind() == ErrorKind::WouldBlock => too_slow(),
@@ -202,7 +202,7 @@ impl LogShared {
         }
     }
 
-    /// The stretch of `segment` from `offset` on, and the offset after it.
+    /// The range of `segment` from `offset` on, and the offset after it.
     fn range_in(
         &self,
         segment: &Arc<Segment>,

@@ -1,4 +1,4 @@
-//! After a failed sync: writing what is in memory to fresh files.
+//! Recovers from a failed fsync: copies what is in the page cache to new files, and syncs these.
 //!
 //! The kernel reports a failed writeback once, marks the pages clean, and goes on serving them from
 //! memory (ext4; Rebello et al., USENIX ATC 2020). So their bytes can still be read, and each batch
@@ -77,7 +77,7 @@ impl Log {
         Ok(())
     }
 
-    /// Fails if syncs of this log may have said yes and done nothing; see `io/fs_health.rs`.
+    /// Fails if syncs of this log may have succeeded without writing; see `io/fs_health.rs`.
     pub(super) fn check_fs_health(&self) -> Result<()> {
         let dir = self.shared.dir.parent().unwrap_or(&self.shared.dir);
         let alive = crate::io::check_fs_health(self.disk.as_ref(), dir);
@@ -104,7 +104,7 @@ impl Log {
             Ok(file)
         });
         if renamed.is_err() {
-            // Space that somebody needs; the next open removes it otherwise.
+            // Removing the copy frees its space. If that fails, the next open removes it.
             let _ = self.disk.remove_file(&fresh_path);
         }
         if renamed.is_ok() && segment.base_offset() != self.active.segment.base_offset() {

@@ -1,8 +1,8 @@
-//! Records that are missing between two segments, though no index and no trace of them is left.
+//! Detects records that are missing between two segments, when no index or marker shows the loss.
 //!
-//! Offsets may be missing for good reasons: compaction leaves gaps, and so does who copies a compacted log. Those leave them
-//! everywhere. So a gap counts as a loss only if the topic is not compacted, and the records on both sides of it are dense.
-//! It is looked for when a segment is first read, which reads its end anyway: an open must not read every segment.
+//! Offsets may be missing for good reasons: compaction leaves gaps, and so does a copy of a compacted log. Such gaps are everywhere in the
+//! log. So a gap counts as a loss only if the topic is not compacted, and the offsets on both sides of it are contiguous. The check runs
+//! when a segment is first read, which reads its end anyway: an open must not read every segment.
 
 #![forbid(unsafe_code)]
 

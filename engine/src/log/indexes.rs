@@ -1,4 +1,4 @@
-//! The index files of a segment: read on first use, compared with the log, and written anew from it if they are not sound.
+//! Loads the index files of a segment on first use, checks them against the log, and rebuilds them if they are corrupt.
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,4 @@
-//! What a truncation is about to do, on disk before it does anything: `loglane-truncation` beside the
-//! segments.
+//! The intent record of a truncation, which is synced before anything changes: `loglane-truncation` beside the segments.
 //!
 //! ```text
 //! intent written and synced ─▶ journals cut, files cut, checkpoints lowered ─▶ intent cleared, synced
@@ -13,8 +12,8 @@
 //! The file is overwritten in place, so that only the first truncation of a session syncs a name. A clean
 //! close removes it. Kafka passes over files that it does not know (`LogLoader.loadSegmentFiles`).
 //!
-//! Behind the intent stands how many there have been. Clearing an intent leaves that number, so that a
-//! process that only reads the directory finds out that the log was truncated since it looked last.
+//! A counter of truncations follows the intent. Clearing an intent keeps the counter, so that a process that only reads the directory
+//! notices a truncation since its last snapshot.
 
 #![forbid(unsafe_code)]
 
@@ -28,7 +27,7 @@ use std::path::Path;
 
 /// The file's name in a partition's folder.
 pub(crate) const INTENT_FILE: &str = "loglane-truncation";
-/// Of a file that holds an intent. Little-endian: nobody but this engine reads it.
+/// The magic number of an intent. Integers are little-endian, since only this engine reads them.
 const MAGIC: &[u8; 8] = b"LGLCUT01";
 /// Bytes of the file: one sector, which does not tear; and a record that does is told by its CRC.
 const BYTES: usize = 512;
@@ -134,7 +133,7 @@ pub(crate) enum IntentError {
     Unknown(Error),
 }
 
-/// Has an intent on disk. The directory is synced if `names` says so.
+/// Writes and syncs an intent. It also syncs the directory if `names` is set.
 pub(crate) fn write(
     disk: &dyn Disk,
     dir: &Path,
@@ -166,7 +165,7 @@ pub(crate) fn write(
         if is_standing(&before) {
             return Err(IntentError::Unknown(error));
         }
-        // Of a full disk perhaps: if nothing of it can be found, nothing has happened.
+        // The disk may be full. If no part of the intent can be found, nothing has happened.
         return Err(match file.set_len(0).and_then(|()| file.sync_data()) {
             Ok(()) => IntentError::Before(error),
             Err(_) => IntentError::Unknown(error),
@@ -224,7 +223,7 @@ pub(crate) fn is_standing(block: &[u8]) -> bool {
     CutPoint::decode(block).is_some()
 }
 
-/// Takes an intent back, on disk: it is carried out.
+/// Clears an intent that was carried out, and syncs the file.
 pub(crate) fn clear(disk: &dyn Disk, dir: &Path) -> Result<()> {
     let path = dir.join(INTENT_FILE);
     let file = disk.open(&path, OpenMode::ReadWrite).map_err(|e| Error::io("open", &path, e))?;
@@ -268,7 +267,7 @@ pub(crate) fn cut_file(
         }
         file.set_len(position).map_err(failed("cut"))?;
     }
-    // Also one that was cut before: by somebody who died before he had synced it.
+    // A file that is short already is synced too, since the process that truncated it may have died before its sync.
     file.sync_data().map_err(failed("sync"))?;
     Ok(file)
 }

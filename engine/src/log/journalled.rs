@@ -1,8 +1,7 @@
-//! Which part of a log is in the journal.
+//! Tracks which part of a log the write-ahead log (the journal) covers.
 //!
-//! The journal holds stretches of a log that continue each other. They begin where a sync ended; an
-//! append that nobody waits for leaves a gap, which the next one that somebody does wait for closes,
-//! by handing the bytes between to the journal as well: durable means the whole prefix.
+//! The journal holds contiguous ranges of a log, which begin where a sync ended. An append that is not durable leaves a gap. The next
+//! durable append closes it, by adding the bytes of the gap to the journal too, because what is durable is always a prefix of the log.
 
 #![forbid(unsafe_code)]
 
@@ -128,8 +127,7 @@ impl Log {
         taken
     }
 
-    /// The write of a stretch that the journal has failed: its entry must not be replayed over what
-    /// comes in its place.
+    /// Notes that the segment write of a journalled range has failed. Its entry must not be replayed over the bytes that take its place.
     pub(super) fn undo_hand_over(&mut self, position: u32, offset: i64) {
         let segment_base = self.active.segment.base_offset();
         self.journalled.cut(offset, Some(position));

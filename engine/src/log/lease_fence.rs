@@ -1,4 +1,4 @@
-//! What truncations do to the leases of a log. A lease gives the bytes that it was taken for, or an error.
+//! Protects leases from truncations. A lease gives the bytes that it was taken for, or an error.
 //!
 //! A truncation cuts a file in place, and later appends put other records at the same positions. So:
 //!
@@ -134,7 +134,7 @@ impl LeaseFence {
         }
         drop(state);
         segment.begin_cut();
-        // Who registers as a reader after the next look at them finds the cut.
+        // A reader that registers after the next check of the readers sees the truncation.
         fence(Ordering::SeqCst);
         taken
     }
@@ -231,7 +231,7 @@ impl LogShared {
         file: &FileRef,
         end: u32,
     ) -> Result<LastBatch> {
-        // Whoever cuts the file cannot stop them, and a mapped page that is gone raises SIGBUS.
+        // A process that truncates the file cannot stop mapped reads here, and a mapped page that is gone raises SIGBUS.
         segment.stop_mmap_reads();
         let entry = self.index(segment)?.entry_for_position(end.saturating_sub(1));
         let mut position = entry.map_or(0, |entry| u64::from(entry.position));
@@ -260,7 +260,8 @@ impl LogShared {
         Ok(LastBatch { position, base_offset, header })
     }
 
-    /// The log is closed, and whoever opens it next does not know of its leases: they get what shows a truncation.
+    /// Gives each lease the batch header by which it detects a truncation. The log is being closed, and its next writer will not know these
+    /// leases.
     pub(super) fn leave_leases(&self) {
         self.lease_fence.set_external_writer();
         for listed in self.segments.load().iter() {

@@ -1,4 +1,4 @@
-//! Which offset a reader should start at: Kafka's ListOffsets.
+//! Looks up offsets for Kafka's ListOffsets: the earliest, the latest, or by timestamp.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! One partition: its segments, its offsets, and the writer that moves them.
+//! The log of one partition: its segments, its offsets and its writer. Kafka's classes for this are `UnifiedLog` and `LocalLog`.
 //!
 //! [`Log`] is the writer, owned by one shard; [`LogShared`] is what readers see. Once a tick the
 //! shard hands the log all appends that came in ([`Log::stage`], [`Log::finish`]); they leave in as
@@ -120,8 +120,8 @@ pub(crate) struct Log {
     clock: Arc<dyn Clock>,
     active: ActiveSegment,
     epochs: Epochs,
-    /// Their file may say something else: a write of it failed, or it lacks the first, which an open after a
-    /// crash finds in the first batch.
+    /// The leader epoch checkpoint may differ from the cache: a write of it failed, or it lacks the first epoch, which recovery finds in
+    /// the first batch.
     epochs_in_doubt: bool,
     /// The last write of their file failed, so it may name an epoch that the next batch does not have. No batch is written before
     /// the file is.
@@ -135,7 +135,7 @@ pub(crate) struct Log {
     journalled: journalled::Journalled,
     /// Why the log takes no more appends.
     failed: Option<&'static str>,
-    /// Why it takes none at all: it ends in records that the engine cannot write behind.
+    /// Why the log is read-only: it ends in records that the engine cannot append to.
     left_alone: Option<Error>,
     /// The file system was read-only when the log wrote to it.
     suspended: Option<Box<suspend::Suspended>>,
@@ -146,7 +146,7 @@ pub(crate) struct Log {
     cuts: truncate::Cuts,
     /// Batches that a caller copies to the tail.
     copy_in: Option<copy_in::CopyIn>,
-    /// For appends that go the short way.
+    /// What was checked in advance for the fast path.
     lookahead: Option<fast_path::Lookahead>,
 }
 
@@ -213,7 +213,7 @@ impl Log {
         }
     }
 
-    /// The segment that takes appends, for who follows another process's log instead of writing one.
+    /// The segment that takes appends, for a view that follows another process's log instead of writing one.
     pub(crate) fn into_active(self) -> ActiveSegment {
         self.shared.lease_fence.set_external_writer();
         self.active
@@ -239,7 +239,7 @@ impl Log {
         self.active.segment.base_offset()
     }
 
-    /// Segments removed since the last call, to be unlinked by and by.
+    /// Segments removed since the last call, to be unlinked later.
     pub(crate) fn take_retired(&mut self) -> Vec<RetiredSegment> {
         std::mem::take(&mut self.retired)
     }
@@ -269,8 +269,8 @@ impl Log {
         self.delete_below(before)
     }
 
-    /// As [`Log::delete_records`], for who has checked that `before` is at most the high watermark;
-    /// also when the log start is there already.
+    /// As [`Log::delete_records`], for a caller that has checked that `before` is at most the high watermark; also when the log start is
+    /// there already.
     pub(crate) fn delete_below(&mut self, before: i64) -> Result<i64> {
         if self.failed == Some("truncate") {
             // Its offsets are not those that a reopen finds: what is due by them may have to stay.
@@ -284,13 +284,13 @@ impl Log {
             self.roll(before)?;
         }
         if self.epochs_in_doubt && before == offsets.log_end {
-            // With the last batch goes what tells the first epoch.
+            // The batch from which recovery would read the first leader epoch is about to be deleted.
             self.store_epochs()?;
         }
         self.shared.space.rewrites.on_log_start();
         self.shared.space.barrier.pass();
         self.shared.offsets.advance_log_start(before);
-        // Whoever waits at an offset that is gone hears of it.
+        // This wakes the fetches that wait at a deleted offset.
         self.shared.watchers.call_all();
         if self.epochs.truncate_prefix(self.shared.remote_start.epochs_from(before)) {
             // Not to the disk now: an open cuts them to the log start, ours and Kafka's.
@@ -302,7 +302,7 @@ impl Log {
         let list = before_it.without_first(gone);
         for (number, segment) in before_it.iter().take(gone).enumerate() {
             if number > 0 {
-                // Oldest first, also on disk: what a power cut brings back has no hole.
+                // Segments are deleted oldest first, also on disk, so that those which a power cut brings back leave no hole.
                 self.sync_dir()?;
             }
             self.retire(Arc::clone(segment))?;
@@ -353,8 +353,8 @@ impl Log {
         self.retired.push(RetiredSegment { segment, files, is_urgent: false, before });
     }
 
-    /// A name to wait under. A segment of the same base may be waiting under Kafka's own: a log that was
-    /// cut or begun anew there. Like that, this one goes at the next start of Kafka, too.
+    /// The name of a deleted file until it is unlinked. After a truncation or a reset, a segment with the same base offset may have Kafka's
+    /// usual name already. Kafka's next start removes a file of either name.
     fn deleted_name(&self, base: i64, suffix: &str) -> PathBuf {
         let plain = names::path(&self.shared.dir, base, &format!("{suffix}{}", names::DELETED));
         match self.disk.stat(&plain) {
@@ -433,7 +433,7 @@ impl Log {
         Ok(())
     }
 
-    /// Gives the memory back that the end of its file has, if nobody has appended for a while.
+    /// Unmaps the end of the active segment if nothing was appended for a while.
     pub(crate) fn rest_end(&mut self) {
         if self.active.mapped.is_idle()
             && self.check_usable().is_ok()

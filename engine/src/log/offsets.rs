@@ -1,4 +1,4 @@
-//! The offsets of a partition, and the one place where they move.
+//! The offsets of a partition. No other file changes them.
 //!
 //! ```text
 //! log start ≤ last stable ≤ high watermark ≤ log end (written)        synced ≤ durable ≤ log end

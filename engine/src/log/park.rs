@@ -1,5 +1,5 @@
-//! Letting go of a log that nobody uses: its files are left as a clean close leaves them, so that it can be
-//! opened again without a walk, and what no file has is given out to be kept.
+//! Parks an idle log. Its files are left as after a clean close, so that it reopens without a scan, and the state that no file has is
+//! returned to the caller.
 
 #![forbid(unsafe_code)]
 
@@ -11,7 +11,7 @@ use crate::producers::{ProducerState, Transactions};
 /// Most bytes that are kept of a log's producers while it is closed.
 const KEPT_BYTES_MAX: usize = 1024;
 
-/// What a log knows that its files do not tell.
+/// The state of a parked log that is in no file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct ParkedState {
     /// When its active segment became active, Unix ms.
@@ -55,8 +55,8 @@ impl Log {
         Ok(planted(Bug::ParkedUnsynced) || !self.is_unsynced() && !self.sync.has_files())
     }
 
-    /// What is to be kept of it, which is let go then; `None` if that is too much. With `forgets` the last batch of
-    /// each producer will do, where a restart would keep none.
+    /// Returns the state to keep while the log is parked, or `None` if that is too large. With `forgets` it keeps only the last batch of
+    /// each producer, where a restart would keep none.
     pub(crate) fn let_go(&mut self, forgets: bool) -> Result<Option<ParkedState>> {
         self.sweep_producers();
         let offsets = self.shared.offsets.snapshot();
@@ -77,7 +77,7 @@ impl Log {
         Ok(Some(ParkedState { created_ms, producers: producers.into() }))
     }
 
-    /// Takes back what was kept of it.
+    /// Restores the state that was kept while the log was parked.
     pub(crate) fn take_up(&mut self, kept: &ParkedState) {
         self.active.created_ms = kept.created_ms;
         if !kept.producers.is_empty() {

@@ -1,4 +1,4 @@
-//! One record by its offset, from memory: for who reads here and there, and would otherwise read and check a whole batch for each.
+//! Point reads: one record by its offset from a mapped segment, without reading and checking its whole batch.
 
 #![forbid(unsafe_code)]
 
@@ -23,8 +23,8 @@ const RECORD_BYTES: u32 = 2 << 10;
 pub(crate) type RecordVisitor<'a> = &'a mut dyn FnMut(&BatchHeader, i32, &[u8]);
 
 impl LogShared {
-    /// Shows the record at an offset, and gives where such reads end now. `None` if that takes more than a look: its segment is not in
-    /// memory, its batch was not checked yet or is compressed, or there is no such record. A fetch tells then.
+    /// Shows the record at an offset, and gives where such reads end now. `None` if that needs more than a read from memory: its segment is
+    /// not in memory, its batch was not checked yet or is compressed, or there is no such record. A fetch tells then.
     pub(crate) fn look_up(
         &self,
         offset: i64,
@@ -99,7 +99,7 @@ pub(super) fn touch_record(segment: &Segment, file: &FileRef, offset: i64) -> Op
 }
 
 impl Lease {
-    /// Shows the record that the fetch was asked for, as [`LogShared::look_up`] does. `None` if that takes more than a look.
+    /// Shows the record that the fetch was asked for, as [`LogShared::look_up`] does. `None` if that needs more than a read from memory.
     pub(crate) fn read_first_mapped(&self, see: RecordVisitor<'_>) -> Option<()> {
         let range = self.ranges.first().filter(|range| range.file.has_cheap_reads())?;
         let (segment, length) = (range.segment.segment(), range.length.min(BATCH_BYTES));

@@ -1,4 +1,4 @@
-//! The part of a segment below an offset, as a copy of the log that ends there needs it.
+//! The part of a segment below an offset, for a backup that ends there.
 
 #![forbid(unsafe_code)]
 

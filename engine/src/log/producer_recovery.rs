@@ -1,4 +1,4 @@
-//! Producers from files: the newest snapshot that can be believed, and the log behind it.
+//! Rebuilds the producer state of a log from the newest trustworthy snapshot and the batches behind it.
 //!
 //! 1. Snapshots that are out of range, or at no segment's base and older than another, go.
 //! 2. The newest one is loaded; one that is not whole goes, and the next older is tried.
@@ -36,7 +36,7 @@ const WORTH_BYTES: u64 = 1 << 20;
 /// Largest `.snapshot` or `.txnindex` file that is read: millions of entries.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// Which snapshots a load believes.
+/// Which snapshots recovery trusts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SnapshotTrust {
     /// After a clean close; without any snapshot there are no producers.
@@ -79,7 +79,7 @@ impl KnownHeaders {
     }
 }
 
-/// How the producers of a log are made.
+/// The inputs for rebuilding the producer state of a log.
 pub(super) struct ProducerRecovery<'a> {
     pub(super) shared: &'a LogShared,
     pub(super) disk: &'a dyn Disk,
@@ -88,7 +88,7 @@ pub(super) struct ProducerRecovery<'a> {
     pub(super) known: &'a KnownHeaders,
 }
 
-/// What came of it.
+/// The rebuilt producer state.
 pub(super) struct RecoveredProducers {
     pub(super) producers: Producers,
     pub(super) active_aborted: Option<AbortedWriter>,
@@ -177,8 +177,8 @@ impl ProducerRecovery<'_> {
         Ok(rebuilt)
     }
 
-    /// Forgets who has been silent for too long. A producer's records may have any date, and Kafka's snapshots have no
-    /// other time of it; but its last append was none after the last one to the segment that it went to.
+    /// Expires idle producers. A producer's records may have any timestamp, and Kafka's snapshots hold no other time. But its last append
+    /// was no later than the last append to the segment that it went to.
     fn forget_silent(&self, producers: &mut Producers, segments: &SegmentList) {
         let mut times: BTreeMap<i64, Option<i64>> = BTreeMap::new();
         producers.set_heard(|last_offset| {
@@ -393,7 +393,7 @@ pub(super) fn aborted_from_log(
     shared: &LogShared,
     segment: &Arc<Segment>,
 ) -> Result<Vec<AbortedTransaction>> {
-    // Nobody is too old to have aborted a transaction.
+    // No producer expires here, since any of them may have aborted a transaction.
     let rebuild = ProducerRecovery {
         shared,
         disk: shared.open_files.disk().as_ref(),

@@ -1,5 +1,5 @@
-//! Producers of a log: what an append does to them, and the files that spare a start from reading the
-//! log for them.
+//! The producer state of a log: how appends change it, and the snapshots and transaction indexes that spare a restart from reading the log.
+//! Kafka's class for this is `ProducerStateManager`.
 //!
 //! ```text
 //! write ok ─▶ first unstable offset lowered ─▶ bytes published ─▶ aborted entries published
@@ -38,8 +38,7 @@ use crate::sync::MutexGuard;
 use std::path::Path;
 use std::sync::Arc;
 
-/// How often producers that were silent for too long are looked for: Kafka's
-/// `producer.id.expiration.check.interval.ms`.
+/// How often producers that were idle for too long are looked for: Kafka's `producer.id.expiration.check.interval.ms`.
 const SWEEP_MS: i64 = 10 * 60 * 1000;
 
 /// The producers of a log and the state of their files.
@@ -198,7 +197,7 @@ impl Log {
         i64::try_from(self.clock.monotonic().as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// Forgets producers that were silent for too long, now and then.
+    /// Expires idle producers periodically.
     pub(super) fn sweep_producers(&mut self) {
         if self.producers.state.is_empty() {
             return;

@@ -1,5 +1,5 @@
-//! Logs whose first records are elsewhere: with tiered storage Kafka copies segments to a remote store and deletes
-//! them here, so that a log begins below its first segment.
+//! Keeps the log start offset of a log with tiered storage. Kafka copies segments to a remote store and deletes them here, so such a log
+//! begins below its first local segment.
 //!
 //! Two small files say what the remote store has of it: `log-start-offset-checkpoint` where it begins, and
 //! `leader-epoch-checkpoint` which leaders wrote it. Kafka deletes the remote segments that these do not cover. So

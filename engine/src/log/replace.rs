@@ -1,4 +1,4 @@
-//! A compacted segment takes the place of its sources: Kafka's `UnifiedLog.replaceSegments`.
+//! Swaps a compacted segment in for its sources. In Kafka this is `UnifiedLog.replaceSegments`.
 //!
 //! The shard that owns the log does it, in steps; between two of them the names in the directory are
 //! synced by whoever asked, so that the shard does not wait for the disk:

@@ -1,4 +1,5 @@
-//! Beginning a log anew at an offset: what a replica does that is given a snapshot instead of records.
+//! Empties a log and starts it at a new offset, as a replica does that gets a snapshot instead of records. In Kafka this is
+//! `UnifiedLog.truncateFullyAndStartAt`.
 //!
 //! A truncation of everything ([`super::truncate`] has the steps): all segments go, and an empty one
 //! begins at the offset. A crash leaves the log as it was, or empty and at the offset.
@@ -10,7 +11,7 @@ use crate::error::Result;
 use std::sync::Arc;
 
 impl Log {
-    /// Has the intent on disk, and lowers the offsets, so that nobody reads on.
+    /// Writes and syncs the intent, and lowers the offsets so that no fetch reads further.
     pub(crate) fn begin_reset(&mut self, to: i64) -> Result<CutPoint> {
         self.check_usable()?;
         self.check_cut()?;

@@ -1,4 +1,4 @@
-//! Rolling: closing the active segment and starting the next.
+//! Rolls a log: seals the active segment and starts the next.
 //!
 //! The index files of the active segment are brought up to date every 8 MiB, at a roll and at a close. After
 //! a kill an open walks the log from their last entry on.
@@ -120,12 +120,12 @@ impl Log {
         // The journal may still have a failed write that stood where the new segment begins.
         self.check_cut()?;
         self.check_copy_in()?;
-        // A sealed segment is believed to its last byte.
+        // A sealed segment is trusted to its last byte.
         self.release_end()?;
         // Sealed first: after a kill, a segment that has a successor has its index files whole.
         self.seal_active_index()?;
         if self.active.cut_back {
-            // A sealed segment below the recovery point is believed to its last byte.
+            // A sealed segment below the recovery point is trusted to its last byte.
             let path = self.active.segment.path().to_owned();
             let synced = self.active_file()?.sync_data();
             if synced.is_err() {

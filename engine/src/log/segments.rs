@@ -1,8 +1,8 @@
-//! The list of a log's segments, as readers see it, and how they find one without a walk over the others.
+//! The list of a log's segments that readers see, and the searches in it.
 //!
-//! A segment is found by its offset by halving. For other questions the list keeps summaries of its sealed segments, each kind
-//! from the first time that somebody asks: their largest timestamps, their aborted transactions, their sizes. Only readers take
-//! the locks of these.
+//! A segment is found by its offset by binary search. For other questions the list keeps summaries of its sealed segments, each kind from
+//! the first time that somebody asks: their largest timestamps, their aborted transactions, their sizes. Only readers take the locks of
+//! these.
 
 #![forbid(unsafe_code)]
 

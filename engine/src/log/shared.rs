@@ -1,4 +1,4 @@
-//! What readers on any thread see of a partition: its offsets and its segments.
+//! The read side of a log, which any thread may use: its offsets and its segments.
 //!
 //! [`LogShared::config`] may change at any moment: load it once for each decision.
 
@@ -60,9 +60,9 @@ pub(crate) struct LogShared {
     pub(crate) has_failed: AtomicBool,
     /// Bytes appended since the log was opened.
     pub(crate) appended: AtomicI64,
-    /// Who waits for records of it.
+    /// The fetches and other waits that are registered on this log.
     pub(crate) watchers: Watchers,
-    /// The host's latest word on who leads; appends with an older epoch are fenced.
+    /// The latest leader epoch that the host has set. Appends with an older epoch are fenced.
     pub(crate) leader_epoch: AtomicI32Max,
     /// What the disk has room for.
     pub(crate) space: Arc<Space>,
@@ -147,7 +147,7 @@ impl LogShared {
         }
     }
 
-    /// Ends a truncation for readers, before the next append. Who has read by the old list reads again.
+    /// Ends a truncation for readers, before the next append. A read that used the old list is repeated.
     pub(super) fn list_after_cut(&self, list: SegmentList) {
         self.segments.store(Arc::new(list));
         self.cleaned.on_replaced();

@@ -1,9 +1,9 @@
-//! A log on a file system that has become read-only: appends are refused, and go on when it takes writes again.
+//! Suspends appends while the file system is read-only, and resumes them when it is writable again.
 //!
-//! The first write, roll or sync that fails for this reason suspends the log. What the log did last may be half done then: the
-//! file has bytes behind the log end, the next segment lacks files, and syncs have said yes and done nothing. So the log
-//! tries now and then to write all past its recovery point to fresh files, as after a failed sync. If the page cache has lost
-//! some of it, the log takes no appends until the directory is opened again.
+//! The first write, roll or sync that fails for this reason suspends the log. What the log did last may be half done then: the file has
+//! bytes behind the log end, the next segment lacks files, and syncs have succeeded without writing. So the log tries now and then to write
+//! all past its recovery point to fresh files, as after a failed sync. If the page cache has lost some of it, the log takes no appends
+//! until the directory is opened again.
 
 #![forbid(unsafe_code)]
 

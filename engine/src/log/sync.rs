@@ -1,4 +1,4 @@
-//! Making a log durable: which files have unsynced bytes, and what a finished sync means.
+//! Syncs a log: tracks the files with unsynced bytes, and advances the recovery point when a sync completes.
 //!
 //! A sync takes everything written so far: sealed segments with their index files, the active
 //! segment's bytes, the directory when names in it are new. Only when all of it has come back
@@ -187,7 +187,8 @@ impl Log {
         self.check_usable()?;
         self.seal_aborted()?;
         let up_to = self.shared.offsets.log_end();
-        // What may fail comes first: from the first `take` on, forgetting a file would be a lie.
+        // The steps that may fail come first. After the first `take`, an error would drop a file from the list, and a later sync would
+        // wrongly succeed.
         let active = match self.sync.covered < up_to && self.active.bytes > 0 {
             true => Some(self.active_file()?),
             false => None,

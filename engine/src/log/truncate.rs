@@ -1,4 +1,4 @@
-//! Cutting a log at its end: what a follower does with records that its new leader does not have.
+//! Truncates a log at its end, as a follower does when its log diverges from the leader's. In Kafka this is `UnifiedLog.truncateTo`.
 //!
 //! ```text
 //! begin    where the log is going to end; an intent says so on disk; nobody reads on from here
@@ -37,7 +37,7 @@ const READER_WAITS: u32 = if cfg!(test) { 0 } else { 50 };
 const READER_WAIT: Duration = Duration::from_millis(1);
 
 impl LogShared {
-    /// Takes groups back to the end of the log that had read further, on disk when this returns, and tells the host.
+    /// Lowers the committed offsets that lie beyond the log end, syncs them, and reports an event.
     pub(crate) fn lower_groups(&self, state: &Store, end: i64, was_cut: bool) -> Result<()> {
         let count = state.lower_groups(&self.name, self.topic_id, Offset(end), was_cut)?;
         if count > 0 {
@@ -143,8 +143,8 @@ impl Log {
         Ok(None)
     }
 
-    /// Writes the truncation intent and syncs it. On a file system that has given up a sync says that all is well, and what the journal
-    /// is told next would hold without an intent.
+    /// Writes the truncation intent and syncs it. On a file system that has stopped writing, a sync still succeeds, and what the journal is
+    /// told next would hold without an intent.
     pub(super) fn intend(&mut self, cut: &CutPoint) -> Result<()> {
         let written = intent::write(self.disk.as_ref(), &self.shared.dir, cut, !self.cuts.is_named);
         let written = written.and_then(|()| self.check_fs_health().map_err(IntentError::Unknown));
@@ -161,7 +161,7 @@ impl Log {
         }
     }
 
-    /// Nobody gets past `offset` from now on.
+    /// Lowers the offsets, so that no fetch reads past `offset` from now on.
     pub(super) fn lower(&mut self, offset: i64) {
         let shared = &self.shared;
         let follows =
@@ -224,7 +224,7 @@ impl Log {
         self.cuts.points_are_stale = false;
     }
 
-    /// It is done, and will not be done again. Gives the log end.
+    /// Clears the intent, so that no restart repeats the truncation. Returns the log end offset.
     pub(crate) fn end_cut(&mut self) -> Result<i64> {
         if !planted(Bug::IntentClearedEarly) {
             intent::clear(self.disk.as_ref(), &self.shared.dir)?;
@@ -234,7 +234,7 @@ impl Log {
         Ok(self.shared.offsets.log_end())
     }
 
-    /// It could not be finished: only a reopen does.
+    /// Fails the log after a truncation that could not be finished. The next open finishes it.
     pub(crate) fn fail_cut(&mut self) {
         self.doubt();
         self.fail("truncate");

@@ -1,4 +1,4 @@
-//! What can be waited for in a log, and who is told when it moves.
+//! Registers waits on the offsets of a log, and notifies them when these move.
 
 #![forbid(unsafe_code)]
 

@@ -1,10 +1,11 @@
-//! Who waits for a partition, in the order in which their turn comes.
+//! The waits on one partition, ordered by the offset or byte count that each waits for. Kafka's class for this is
+//! `DelayedOperationPurgatory`.
 //!
-//! Thousands may wait for records that come much later: an append looks at one number for all of them, and calls only
-//! those whose turn it is. Each is called once, and waits anew if it has to.
+//! Thousands of waits may be for records that come much later. An append compares one number for all of them, and calls only those that are
+//! due. Each is called once, and registers again if it has to.
 //!
-//! No call is lost: who waits is in its list before it looks for itself whether its turn is there, and what it waits
-//! for moves before the lists are looked at, each with a full fence in between.
+//! No notification is lost: a watcher registers before it checks its condition, and the writer moves the measure before it checks the
+//! lists. Both have a full fence in between.
 
 #![forbid(unsafe_code)]
 
@@ -35,10 +36,10 @@ const MEASURES: [Measure; 5] = [
     Measure::Durable,
 ];
 
-/// Somebody who waits. It is called on the thread that moved what it waits for, which holds no lock of the partition's
-/// watchers then: it must not wait, and may watch anew.
+/// The callback of a wait. It is called on the thread that moved the measure, which holds no lock of the partition's watchers then. It must
+/// not block, and may register again.
 pub(crate) trait Watcher: Send + Sync {
-    /// It is there, or something else has changed that it has to look at. `token` is what was given with the wait.
+    /// The measure was reached, or something else has changed that the watcher has to check. `token` is that of the wait.
     fn on_reached(self: Arc<Self>, token: u64);
 
     /// The partition failed: what it waits for may never come. False if the wait is over.
@@ -81,7 +82,8 @@ impl Ord for Wait {
 /// Waits for one measure, the nearest first.
 struct List {
     waits: BinaryHeap<Reverse<Wait>>,
-    /// At this length those that are over go: each look at all of them is paid for by as many that came since.
+    /// At this length the finished waits are purged, so that the cost of a purge is spread over the waits that were added since the last
+    /// one.
     full_at: usize,
 }
 
@@ -226,14 +228,14 @@ impl Watchers {
         now(measure) < until
     }
 
-    /// Something else has changed than what is waited for: records were deleted or cut away. All look for themselves.
+    /// Calls all watchers, because records were deleted or truncated. Each checks its own condition.
     pub(crate) fn call_all(&self) {
         for Reverse(wait) in self.take_all() {
             wait.watcher.on_reached(wait.token);
         }
     }
 
-    /// Waiting is over, for those who wait for what will not come.
+    /// Reports a failure of the partition to its watchers, and ends the waits that can no longer be met.
     pub(crate) fn fail(&self, error: &Error, now: impl Fn(Measure) -> i64) {
         if self.has_nobody() {
             return;
@@ -253,7 +255,7 @@ impl Watchers {
         }
     }
 
-    /// Waiting is over for everybody, and for those who come later.
+    /// Ends all waits, and those that are registered later.
     pub(crate) fn end(&self, error: Error) {
         let error = Arc::new(error);
         self.lists().ended = Some(Arc::clone(&error));
@@ -262,7 +264,7 @@ impl Watchers {
         }
     }
 
-    /// Lets go of those who do not wait any more.
+    /// Purges the finished waits.
     pub(crate) fn forget_over(&self) {
         if !self.has_nobody() {
             let mut lists = self.lists();

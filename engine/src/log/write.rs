@@ -1,4 +1,4 @@
-//! Appends: validate what depends on the log, assign offsets, write a tick's batches at once.
+//! Appends to a log: validates what depends on the log's state, assigns offsets, and writes the batches of a tick at once.
 //!
 //! The batches of one request lie in one segment, so that a failed write can be cut back to what was
 //! published. Only a follower's batches that are more than 2^31 offsets apart are written one segment after
@@ -53,7 +53,7 @@ pub(crate) struct AppendRequest<R> {
     pub(crate) reply: R,
 }
 
-/// What became of one request.
+/// The outcome of one request.
 pub(crate) struct WriteOutcome<R> {
     pub(crate) reply: R,
     pub(crate) result: Result<Written>,
@@ -74,7 +74,7 @@ pub(crate) struct Staging<R> {
     bytes: Vec<u8>,
     /// Header and position in the segment of each batch in `bytes`.
     batches: Vec<(BatchHeader, u32)>,
-    /// Who waits; taken out as soon as it is known what to say.
+    /// The replies. Each is taken out as soon as its result is known.
     replies: Vec<Option<(R, Written)>>,
     /// Requests' batches whose bytes are copied, as many as `bytes` has room for: whoever stages frees them.
     pub(crate) spent: Vec<Bytes>,
@@ -115,7 +115,7 @@ impl<R> Staging<R> {
     }
 
     fn spend(&mut self, batch: Bytes) {
-        // Not what is somebody else's: a host that lent its memory waits for the end of the loan.
+        // Borrowed buffers are not kept, since a host that lent its memory waits for its return.
         if batch.is_unique() && self.spent_bytes + batch.len() <= STAGING_BYTES {
             self.spent_bytes += batch.len();
             self.spent.push(batch);
@@ -532,8 +532,8 @@ impl Log {
 
     /// Writes at the end of the active segment. On failure the file ends where it did before.
     ///
-    /// Appends that the journal has order no window. They wait for the disk much longer than for a system call, and each sync would write the
-    /// window's zeros.
+    /// Journalled appends request no mapped window. They wait for the disk much longer than for a system call, and each sync would write
+    /// the window's zeros.
     fn write_bytes(&mut self, bytes: &[u8], is_journalled: bool) -> Result<()> {
         // A copy stores its bytes in any order. If one copy took several batches, a kill or a reader in another process could find a whole
         // batch behind zeros, which is damage and no torn tail.

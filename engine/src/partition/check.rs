@@ -1,4 +1,4 @@
-//! What a leader, or a follower, checks of batches before they go to the shard, and what it puts right in them.
+//! Validates and corrects the batches of a leader or a follower before they go to the shard.
 
 #![forbid(unsafe_code)]
 

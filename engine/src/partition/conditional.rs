@@ -1,4 +1,4 @@
-//! Appends that hold only if nobody else has appended: for event stores and locks without a lock.
+//! Conditional appends, which succeed only if the log still ends at the expected offset. Event stores use them for optimistic concurrency.
 
 #![forbid(unsafe_code)]
 

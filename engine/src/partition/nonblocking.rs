@@ -1,5 +1,5 @@
-//! For hosts whose threads must not wait for the disk, such as the event loops of a broker: they find out beforehand what takes
-//! long, and leave that to other threads.
+//! Non-blocking calls, for hosts whose threads must not wait for the disk, such as the event loops of a broker. They find out beforehand
+//! what would block, and leave that to other threads.
 
 #![forbid(unsafe_code)]
 

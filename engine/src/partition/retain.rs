@@ -1,4 +1,4 @@
-//! What a handle on a partition offers of retention: settings, pins, why segments are still here.
+//! A partition's calls for retention: settings, pins, and why its segments are kept.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! What a partition is like now.
+//! The statistics of a partition.
 
 #![forbid(unsafe_code)]
 

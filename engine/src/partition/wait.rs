@@ -1,4 +1,4 @@
-//! Waiting until an offset of a partition has come so far.
+//! Waits until a partition has reached an offset.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! One producer: what has to be known of it to tell its next batch from its last ones.
+//! The state of one producer, which tells its next batch from a retry. Kafka's class for this is `ProducerStateEntry`.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! What a partition knows of those who append to it: idempotence and transactions, with Kafka's rules.
+//! The producer state of a partition: idempotence and transactions, by Kafka's rules.
 //!
 //! ```text
 //! batch ─▶ duplicate of a remembered one? its old offsets are the answer, nothing is written

@@ -1,4 +1,4 @@
-//! The leader epochs of a log: from their file, and from the batches where the file does not say them.
+//! Recovers the leader epoch cache of a log: from its checkpoint file, and from the batches where that file is missing or corrupt.
 
 #![forbid(unsafe_code)]
 
@@ -11,15 +11,14 @@ use crate::planted::{Bug, planted};
 use crate::segment::{Headers, Segment};
 use std::sync::Arc;
 
-/// What is known of the leader epochs.
+/// The leader epochs that recovery has found.
 pub(super) struct RecoveredEpochs {
     pub(super) epochs: Epochs,
     /// Their file may say something else than they do.
     pub(super) in_doubt: bool,
 }
 
-/// Reads the file of epochs and cuts them to the log `[log_start, log_end)`. A file that does not add up is made anew
-/// from the batches.
+/// Reads the leader epoch checkpoint, and truncates it to the log `[log_start, log_end)`. A corrupt file is rebuilt from the batches.
 pub(super) fn read(
     opening: &Opening<'_>,
     disk: &dyn Disk,
@@ -44,7 +43,7 @@ pub(super) fn read(
         let in_doubt = checkpoint::write_epochs(disk, &opening.dir, epochs.entries()).is_err();
         return Ok(RecoveredEpochs { epochs, in_doubt });
     }
-    // Or who emptied the file died before the disk had that, and older epochs may come back.
+    // Or the process that emptied the file died before the sync, and older epochs may come back.
     let in_doubt = stored.is_empty() && !opening.mode.is_closed() && opening.hosted.is_none();
     if in_doubt {
         let only = only_epoch(opening, segments)?;

@@ -1,4 +1,4 @@
-//! The active segment of a host whose process died alone, and its indexes, from batch headers.
+//! Rebuilds the indexes of a host's active segment from batch headers, after a crash of the process alone.
 //!
 //! The page cache has all that was written, whole but for the last write, so only the last batch is checked. Index files that
 //! the host left are not believed: Kafka makes room for entries before they come, and leaves those of what it truncated

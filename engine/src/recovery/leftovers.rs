@@ -1,4 +1,4 @@
-//! What a crash left between two steps: half-done deletions and clean-ups, indexes without a log, torn tails.
+//! Cleans up what a crash left half done: deletions, compactions, indexes without a log, and torn tails.
 
 #![forbid(unsafe_code)]
 
@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Base offsets of the segments, after finishing what a crash interrupted if `tidies` says so; and offsets from which on
-/// records are missing up to the next segment: an index with entries stands there without a log, or
-/// the trace that an earlier recovery left.
+/// Returns the base offsets of the segments. If `tidies` is set, it first finishes what a crash interrupted. It also returns the offsets
+/// from which records are missing up to the next segment: these have an index with entries and no log, or the marker that an earlier
+/// recovery left.
 pub(super) fn list_segments(
     disk: &dyn Disk,
     dir: &Path,
@@ -81,7 +81,7 @@ fn swap_base(name: &str) -> Option<i64> {
     names::base_offset(name.strip_suffix(names::SWAP)?, names::LOG)
 }
 
-/// Drops what a clean-up had not finished: its sources are still whole. Gives the bases of finished logs.
+/// Removes the output of an unfinished compaction, whose sources are still intact. Returns the base offsets of finished logs.
 fn drop_unfinished(
     disk: &dyn Disk,
     dir: &Path,
@@ -219,8 +219,7 @@ pub(super) fn leave_trace(opening: &Opening<'_>, from: i64) -> Result<()> {
     file.sync_data().map_err(|e| Error::io("sync", &path, e))
 }
 
-/// Cuts what an interrupted write left behind the last whole batch. What may be more than that is kept in a file of its
-/// own.
+/// Truncates the torn write behind the last intact batch. Bytes that may be more than a torn write are saved in a file of their own.
 pub(super) fn cut_torn_tail(
     disk: &dyn Disk,
     last: &mut Loaded,

@@ -1,4 +1,4 @@
-//! Segments that a replica has lost at the beginning of its log.
+//! Detects segments that a replica has lost at the start of its log.
 //!
 //! The files alone look as if retention had deleted them. A leader with such a log would have its followers delete the same records.
 //! So the log gets an empty segment where it began, and the records up to the next segment are damage like any other.

@@ -1,4 +1,5 @@
-//! Opening a partition's directory: finish what a crash interrupted, find where the log ends.
+//! Log recovery: opens a partition's directory, finishes what a crash interrupted, and finds the log end offset. Kafka's class for this is
+//! `LogLoader`.
 //!
 //! The steps are Kafka's (docs/FORMAT.md, "Recovery"), with one difference: a bad batch that has
 //! good ones after it is damage to report, not a tail to cut.
@@ -61,10 +62,9 @@ pub(crate) use tail::is_other_format;
 pub(crate) enum Mode {
     /// For writing, after a clean close.
     Clean,
-    /// For writing, after a crash of the machine, or of who knows what.
+    /// For writing, after a crash of the machine or an unknown end.
     Crashed,
-    /// For writing, after this machine's kernel went on when the process died: what was written is
-    /// in the page cache, whole but for the last write.
+    /// For writing, after a crash of the process alone. All that it wrote is in the page cache, and only the last write may be torn.
     Killed,
     /// For writing, by the engine that parked it: files as after a clean close, and every record below the
     /// recovery point was on disk.
@@ -93,7 +93,7 @@ pub(crate) struct Checkpoints {
 }
 
 impl Checkpoints {
-    /// What they are to say of an open log.
+    /// The checkpoint entries of an open log.
     pub(crate) fn of(log: &LogShared) -> Checkpoints {
         let log_start = log.offsets.log_start();
         let first = log.segments.load().first().map_or(0, |s| s.base_offset());
@@ -181,12 +181,12 @@ impl Opening<'_> {
         self.hosted.unwrap_or(synced).max(journalled)
     }
 
-    /// True if the mark says what was promised, rather than that nothing is known.
+    /// True if the mark is a known durable offset, and not only a default.
     fn knows_mark(&self) -> bool {
         self.checkpoints.is_known || self.hosted.is_some() || self.is_copied
     }
 
-    /// True if what stands behind a hole past the mark is no log: a power cut loses pages in any order.
+    /// True if the log ends at the first hole past the mark, since a power cut loses pages in any order.
     fn ends_at_first_hole(&self) -> bool {
         self.mode == Mode::Crashed && self.knows_mark()
     }
@@ -196,12 +196,12 @@ impl Opening<'_> {
         self.hosted.is_none() && end_offset < self.known_end()
     }
 
-    /// True if what is not whole below the mark is damage, also at the end of the log.
+    /// True if a bad batch below the mark is corruption, also at the end of the log.
     fn knows_end(&self) -> bool {
         self.mode != Mode::Killed || self.is_replica && self.hosted.is_none()
     }
 
-    /// The log end is there or above it.
+    /// A lower bound of the log end offset.
     fn known_end(&self) -> i64 {
         if self.knows_end() { self.mark() } else { 0 }
     }
@@ -294,7 +294,7 @@ fn load_segments(
         let ends = opening.mode == Mode::Crashed && segment.ends_log(opening, next);
         loaded.push(segment);
         if ends {
-            // Past the mark nothing was promised, and what survived behind a hole is no log.
+            // Nothing past the mark was acknowledged as durable, and what survived behind a hole is not part of the log.
             for base in std::mem::take(&mut bases).into_iter().rev() {
                 tracing::warn!(partition = %opening.name, base, "removing a segment beyond the log end");
                 // Newest first, each on disk before the next: a second power cut must not bring one
@@ -401,7 +401,7 @@ fn take_epochs(
     Ok(found.in_doubt)
 }
 
-/// Brings a log that takes appends to where it was.
+/// Restores the state of a writable log.
 fn take_up(
     log: &mut Log,
     opening: &Opening<'_>,

@@ -1,4 +1,4 @@
-//! What the journal has goes into the segments again.
+//! The redo step of recovery: writes the journal's entries to their segments again.
 
 #![forbid(unsafe_code)]
 
@@ -10,9 +10,8 @@ use crate::log::create_segment;
 use crate::segment::names;
 use std::collections::BTreeSet;
 
-/// Writes again what the journal has and a segment lost. Gives how many bytes that were. Whatever
-/// stands there instead goes, also whole batches: a power cut may bring back what a failed append, or
-/// one that was truncated, had left.
+/// Rewrites the bytes that the journal has and a segment has lost, and returns their number. It overwrites whatever is there, also intact
+/// batches, since a power cut may bring back the bytes of a failed or truncated append.
 pub(super) fn redo(
     opening: &Opening<'_>,
     disk: &dyn Disk,
@@ -28,9 +27,9 @@ pub(super) fn redo(
         let base = extent.segment_base;
         let path = names::path(&opening.dir, base, names::LOG);
         if !bases.contains(&base) {
-            // A segment below those that are there was deleted, and so was one whose beginning is
-            // not here: a name is on disk before the first byte. One past them all was lost.
-            // Between others only of a host, which does not wait for names.
+            // A missing segment before the first one was deleted. So was one whose start is not in the journal, since a file's name is
+            // synced before its first byte. A missing segment after the last one was lost. One between others can be missing only in a
+            // hosted log, since a host does not sync names.
             let below = first.is_some_and(|first| base < first)
                 || opening.hosted.is_none() && bases.last().is_some_and(|last| base < *last);
             if below || extent.position > 0 {

@@ -1,4 +1,4 @@
-//! One segment of a partition that is being opened: believed, looked at from its last index entry on, or walked.
+//! Loads one segment at recovery: it is trusted, scanned from its last index entry on, or scanned in full.
 
 #![forbid(unsafe_code)]
 
@@ -136,7 +136,7 @@ pub(super) fn load_segment(
         return walk(shared, opening, base, bytes, next, None, report);
     }
     if believed && !next.is_active() {
-        // Looked at on first touch: opening 46,000 segments must not read 46,000 indexes.
+        // The index is loaded on first use: opening 46,000 segments must not read 46,000 indexes.
         let segment = Segment::new(path, base, Vec::new());
         let tail = Tail { end_offset: next.base.unwrap_or(base), bytes };
         segment.publish_tail(tail);

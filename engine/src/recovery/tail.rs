@@ -1,4 +1,4 @@
-//! Tells what stands in a segment where the next batch should begin, if it is no whole batch.
+//! Classifies the bytes of a segment where the next batch should begin and no intact batch does.
 //!
 //! Only what an interrupted write leaves may be cut as a torn tail: a part of a batch, or zeros. Records of another
 //! message format are somebody's data, and so is anything else that no crash leaves there.
@@ -26,7 +26,7 @@ const CHECKED_BYTES_MAX: u64 = 256 << 20;
 /// Later formats than this are taken for chance.
 const MAGIC_MAX: i8 = 8;
 
-/// What was found.
+/// What such bytes are.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum TailKind {
     /// A part of a batch, or zeros: an interrupted write leaves that.
@@ -54,7 +54,7 @@ impl LegacyRange {
     }
 }
 
-/// Looks at the bytes `[position, end)` of a segment, where a batch from `next_offset` on should begin.
+/// Classifies the bytes `[position, end)` of a segment, where a batch from `next_offset` on should begin.
 pub(super) fn classify(
     file: &FileRef,
     position: u64,
@@ -69,7 +69,7 @@ pub(super) fn classify(
     let Some(offset) = headers.bytes(position, length)?.first_chunk::<8>() else {
         return Ok(TailKind::Torn);
     };
-    // Of an offset that lies in two sectors either may be lost: then it is lower than it was.
+    // If the offset spans two sectors, either may be lost, which makes it lower than it was.
     let highest = next_offset.saturating_add(i32::MAX.into());
     match (0..=highest).contains(&i64::from_be_bytes(*offset)) {
         true => Ok(TailKind::Torn),
@@ -150,7 +150,7 @@ fn other_format(
         stretch.next_offset = next.offset.saturating_add(1);
         stretch.end += OVERHEAD + next.size;
     }
-    // Of a later format nothing is known by which one could be told from chance, but that all of it follows.
+    // Only its size can tell a batch of a later format from random bytes: all of it has to follow.
     let is_sure = first.magic < 2 || stretch.end == headers.end();
     Ok(Some(stretch).filter(|stretch| is_sure && stretch.end > position))
 }

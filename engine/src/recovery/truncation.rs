@@ -1,7 +1,7 @@
-//! A truncation that a crash interrupted is carried out to its end, before anything else is looked at.
+//! Completes a truncation that a crash interrupted, before any other step of recovery.
 //!
-//! All of it can be done again: the intent stays until what the directory has besides, journals and
-//! checkpoint files, agrees with it ([`crate::engine`] clears it).
+//! Every step is idempotent. The intent stays until the journals and the checkpoint files agree with it, and then [`crate::engine`] clears
+//! it.
 
 #![forbid(unsafe_code)]
 
@@ -27,7 +27,7 @@ pub(super) fn finish(opening: &Opening<'_>, disk: &dyn Disk) -> Result<Option<Cu
         }
         IntentFile::Intent(cut) => cut,
         IntentFile::NoIntent if !planted(Bug::ClearedIntentBelieved) => {
-            // Who cleared it may have died before the disk had that: it must not come back later.
+            // The process that cleared the intent may have died before the sync, and the intent must not come back later.
             return intent::clear(disk, dir).map(|()| None);
         }
         IntentFile::NoIntent | IntentFile::NoFile => return Ok(None),
@@ -68,7 +68,7 @@ fn remove_files(disk: &dyn Disk, dir: &Path, cut: &CutPoint) -> Result<()> {
             doomed.push((base(names::LOG), entry.name));
         }
     }
-    // Those that are no log come first; of the logs the newest.
+    // Index files are removed first, and then the logs, newest first.
     doomed.sort_by_key(|(base, _)| base.map(std::cmp::Reverse));
     for (_, name) in doomed {
         super::leftovers::remove(disk, &dir.join(name))?;

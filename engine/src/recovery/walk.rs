@@ -1,4 +1,4 @@
-//! The walk over one segment, batch by batch, that builds its indexes anew and finds what is not whole.
+//! Scans one segment batch by batch, rebuilds its indexes, and finds torn or corrupt batches. In Kafka this is `LogSegment.recover`.
 
 #![forbid(unsafe_code)]
 
@@ -144,7 +144,7 @@ impl Walk<'_> {
                         return Ok(());
                     }
                     let is_whole = match self.next.base {
-                        // The power went before the cut of a sealed segment was on disk.
+                        // The power failed before the truncation of a sealed segment was synced.
                         Some(next) => before >= next,
                         None => before >= self.opening.mark() || !self.opening.knows_end(),
                     };
@@ -183,7 +183,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Notes records that are not read here. They are somebody's: nothing of them is cut.
+    /// Notes records of a message format that the engine does not read. They are a user's data, so they are never truncated.
     fn other_format(&mut self, position: u64, before: i64, stretch: &LegacyRange) {
         self.close_damage(before);
         self.damage(position, stretch.end, before, stretch.next_offset, stretch.fault());
@@ -193,7 +193,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Decides what bytes are that are no batch; true if the log ends there.
+    /// Classifies bytes that are no batch. Returns true if the log ends there.
     fn no_batch(&mut self, found: NoBatch, before: i64, is_foreign: bool) -> bool {
         let NoBatch { position, survivor, fault } = found;
         let (opening, mark, end) = (self.opening, self.opening.mark(), u64::from(self.bytes));

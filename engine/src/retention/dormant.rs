@@ -1,5 +1,5 @@
-//! Partitions that nobody has touched since the open: are they worth opening for retention or compaction? Told from
-//! names, sizes and times of files; what then goes is decided as for any other, once it is open.
+//! Decides whether a partition that was never opened is worth opening for retention or compaction, from the names, sizes and times of its
+//! files. What is deleted is then decided as for any open partition.
 
 #![forbid(unsafe_code)]
 

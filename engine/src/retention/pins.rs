@@ -1,4 +1,4 @@
-//! Pins: somebody still needs the records from an offset on, says who and why, and until when.
+//! Pins, which keep retention from deleting the records from an offset on. Each has an owner, a reason and an expiry.
 //!
 //! ```text
 //! loglane-pins     next <id of the next pin>

@@ -1,4 +1,4 @@
-//! Looks for bit rot: reads all that is stored, slowly, and checks what fetches check.
+//! The scrubber: it slowly reads all stored data, and verifies the checksums to find bit rot.
 //!
 //! ```text
 //! partitions by name ─▶ segments by offset ─▶ batches: size, CRC, offsets     log/check.rs

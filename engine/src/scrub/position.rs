@@ -1,4 +1,4 @@
-//! Where the background check was, for the next start.
+//! Stores the position of the scrubber, so that it resumes there after a restart.
 //!
 //! ```text
 //! loglane-scrub    "version 1\n" "started " Unix ms "\n"

@@ -1,4 +1,4 @@
-//! How fast a check goes, and how it is told to stop.
+//! Limits the rate of the scrubber, and stops it on request.
 
 #![forbid(unsafe_code)]
 

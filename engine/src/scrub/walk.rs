@@ -1,4 +1,4 @@
-//! One partition, segment by segment.
+//! Scrubs one partition, segment by segment.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Which segment files are open: at most a set number, the least recently touched closed first.
+//! The cache of open segment files. It holds a set number, and closes the least recently used first.
 //!
 //! A reader finds an open file with one atomic load. Only opening takes the lock, and pushes the
 //! hand of a clock over the open ones: a slot touched since the hand's last pass is passed over

@@ -1,5 +1,4 @@
-//! Windows on the ends of active segments: where small appends come often, they are copied into memory that is the file's,
-//! and cost no system call.
+//! Memory-mapped windows on the ends of active segments. Frequent small appends are copied into them, and cost no system call.
 //!
 //! A thread makes them ahead, because to reserve and to bring in pages takes longer than a hundred appends. There is a budget
 //! of memory for all logs together; a log that gets no window, or a file system that has none, is written by system calls.

@@ -1,4 +1,4 @@
-//! A file of lines that many changes are made to, one by one: a directory may have 10,000 topics, each made with settings.
+//! A file of lines to which changes are appended one by one, since a directory may have 10,000 topics with settings of their own.
 //!
 //! ```text
 //! small:   version 1   <lines>  crc                                            replaced whole by each change

@@ -1,14 +1,15 @@
-//! Records that are handed over one by one, and taken by the batch.
+//! The record accumulator of an appender: callers add single records, and the shard drains them as batches. Kafka's producer has the same
+//! in `RecordAccumulator`.
 //!
 //! ```text
 //! caller: lock ─▶ record behind the others ─▶ nobody was called? a message to the shard
 //! shard:  the message's turn to be written ─▶ lock, take all that is there ─▶ write ─▶ answer
 //! ```
 //!
-//! So batches grow with the load, without a timer: a lone record goes off at once, and while it is written the
-//! next ones gather. The caller seals full batches; only the last one of a take is sealed by the shard.
+//! Batches grow with the load, without a timer: a lone record is written at once, and the next ones accumulate meanwhile. The caller seals
+//! full batches, and the shard seals only the last batch of a drain.
 //!
-//! What is acknowledged is always a prefix: takes are written in order, and after one that failed nothing is taken.
+//! The acknowledged records are always a prefix: drains are written in order, and nothing is drained after one has failed.
 
 #![forbid(unsafe_code)]
 
@@ -22,11 +23,11 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// What an appender has handed over and the shard has not taken.
+/// The records that an appender has added and the shard has not drained yet.
 #[derive(Debug, Default)]
 pub(crate) struct Accumulator {
     state: Mutex<AccumulatorState>,
-    /// There is room again, or somebody was answered.
+    /// Signals that there is room again, or that records were acknowledged.
     changed: Condvar,
     /// Records below this number are answered.
     acknowledged: AtomicU64,
@@ -42,9 +43,9 @@ struct AccumulatorState {
     /// The number of the next record, and of the first in `bytes`.
     appended: u64,
     taken: u64,
-    /// What the last take was in, for the next one.
+    /// The buffer of the last drain, which the next one reuses.
     spare: Vec<u8>,
-    /// The shard has a message, and has not taken yet.
+    /// The shard was sent a message, and has not drained the records yet.
     called: bool,
     sleepers: usize,
     receipts: Option<Vec<Receipt>>,
@@ -52,7 +53,7 @@ struct AccumulatorState {
 }
 
 impl AccumulatorState {
-    /// Why nothing more is taken.
+    /// The error after which no more records are drained.
     fn failure(&self) -> Option<&Failure> {
         self.failed.as_ref().filter(|_| !planted(Bug::TakePastFailure))
     }
@@ -72,7 +73,7 @@ impl AccumulatorState {
             if self.open.is_empty() || batch_bytes <= limits.batch_bytes {
                 break measured;
             }
-            // It is the first of the next one, and has other lengths there.
+            // The record becomes the first of the next batch, where its deltas have other lengths.
             let next = OpenBatch::at(self.bytes.len());
             std::mem::replace(&mut self.open, next).seal(&mut self.bytes, &Stamp::default())?;
         };
@@ -105,20 +106,20 @@ pub struct Receipt {
     pub info: AppendInfo,
 }
 
-/// How much may gather.
+/// The size limits of an accumulator.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AccumulatorLimits {
     /// A batch is closed when it would pass this.
     pub(crate) batch_bytes: usize,
     /// A batch of one record is refused over this; at least `batch_bytes`.
     pub(crate) batch_bytes_max: usize,
-    /// Who appends waits when all batches together would pass this.
+    /// A caller waits when all batches together would exceed this.
     pub(crate) bytes_max: usize,
     /// The partition is compacted.
     pub(crate) needs_keys: bool,
 }
 
-/// What became of records.
+/// The result of adding records.
 pub(crate) enum Pushed {
     /// So many of them, from the first on, have these numbers; with whether the shard is to be called.
     In(Range<u64>, bool),
@@ -133,7 +134,7 @@ impl Accumulator {
         Arc::new(accumulator)
     }
 
-    /// Puts records behind the others, until there is no more room or one is refused: that is told only of the first.
+    /// Adds records until the accumulator is full or a record is refused. A refusal is reported only if it is that of the first record.
     pub(crate) fn push(
         &self,
         records: &[NewRecord<'_>],
@@ -242,7 +243,7 @@ impl From<BatchFault> for Refused {
     }
 }
 
-/// The shard's side of what was gathered: first a promise to take it, then to answer it.
+/// The shard's handle on an accumulator. It first obliges the shard to drain the records, and then to acknowledge them.
 #[derive(Debug)]
 pub(crate) struct DrainHandle {
     accumulator: Option<Arc<Accumulator>>,
@@ -259,7 +260,7 @@ impl Reply {
 }
 
 impl DrainHandle {
-    /// Takes all that is there: whole batches. Nothing after a failure.
+    /// Drains all records as whole batches. It drains nothing after a failure.
     pub(super) fn take(&mut self) -> Bytes {
         let Some(accumulator) = &self.accumulator else { return Bytes::new() };
         let mut state = accumulator.lock();
@@ -299,7 +300,7 @@ impl DrainHandle {
             }
             Err(error) => {
                 let from = if self.next == 0 { state.taken } else { self.first };
-                // An earlier take may fail after a later one: it was still on its way to the disk.
+                // An earlier drain may fail after a later one, since it was still on its way to the disk.
                 if state.failed.as_ref().is_none_or(|failure| from < failure.from) {
                     state.failed = Some(Failure { from, error });
                 }
@@ -318,7 +319,7 @@ impl Drop for DrainHandle {
     }
 }
 
-/// The bytes of a take; the next but one is gathered in the same memory.
+/// The bytes of one drain. The drain after the next one reuses their buffer.
 struct DrainedBytes {
     bytes: Vec<u8>,
     accumulator: Arc<Accumulator>,

@@ -1,11 +1,10 @@
-//! When segments are synced though nobody waits: so that the journal can be written again from the
-//! start, so that a restart has little to read, and so that dirty pages do not pile up.
+//! Background syncs of segments (checkpoints). They free the journal's files for reuse, bound what a restart has to read, and keep dirty
+//! pages from piling up.
 //!
-//! Four things make a partition due: half of the journal is full and has entries of it; the shards
-//! have half of what they may have unsynced, or of the files they may have open, which only a sync
-//! lets them close; the interval is over. Not sooner: a sync takes disk time from frames, which
-//! somebody waits for. Few run at once, for the same reason, and what they would find is written back
-//! before, a little at a time (`Shard::start_writeback`).
+//! A partition is due for a sync in four cases: the journal is half full and has entries of it; the shards have reached half of their limit
+//! of unsynced bytes; they have reached half of their limit of open files, which only a sync lets them close; or the checkpoint interval is
+//! over. It is not synced sooner, because a sync takes disk time from journal frames, for which callers wait. For the same reason few syncs
+//! run at once, and dirty pages are written back before in small pieces (`Shard::start_writeback`).
 //!
 //! A writeback covers 256 KiB. Pieces of 512 KiB have the same throughput and a longer p99 (1.6 ms instead of 1.0), pieces
 //! of 128 KiB have 5 % less throughput, pieces of 32 KiB cost 40 % more CPU, and a checkpoint that finds more to write delays frames
@@ -20,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// What the shards of an engine have that only syncs make less: the limits are for all together.
+/// The unsynced bytes and open files of all shards of an engine. Only syncs reduce them, and the limits hold for the sums.
 #[derive(Default)]
 pub(crate) struct Outstanding {
     /// Bytes in segments that no sync has covered.
@@ -29,7 +28,7 @@ pub(crate) struct Outstanding {
     pub(crate) files: AtomicUsize,
 }
 
-/// How much of it there may be.
+/// The limits of [`Outstanding`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OutstandingMax {
     pub(crate) unsynced_bytes: u64,
@@ -38,20 +37,20 @@ pub(crate) struct OutstandingMax {
     pub(crate) shards: usize,
 }
 
-/// A partition's share of it.
+/// What one partition contributes to [`Outstanding`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Share {
     unsynced_bytes: u64,
     files: usize,
 }
 
-/// What is unsynced, and what is being done about it.
+/// A shard's checkpoint state: its limits, and when the next checkpoint is due.
 pub(super) struct Checkpoints {
     max: OutstandingMax,
     outstanding: Arc<Outstanding>,
     interval: Duration,
     next_at: Duration,
-    /// Something happened since the clock was last looked at, or time has passed.
+    /// Something was written since the last check, or time has passed.
     is_check_due: bool,
 }
 
@@ -127,20 +126,20 @@ impl Shard {
             || files >= max.files && (syncs || self.writes > 0 || !self.staged.is_empty())
     }
 
-    /// True if a look at what is due would find something, whatever the clock says.
+    /// True if a checkpoint is due whatever the time is.
     pub(super) fn wants_checkpoint(&self) -> bool {
         self.commit.has_files_to_free()
             || self.checkpoints.are_near()
             || self.checkpoints.is_short_of_files()
     }
 
-    /// Finds out what is due and starts some of it. True if a sync was started.
+    /// Starts some of the syncs that are due. Returns true if it started one.
     pub(super) fn checkpoint(&mut self, busy: bool) -> bool {
         if !busy && !self.checkpoints.is_check_due {
             return false;
         }
         self.checkpoints.is_check_due = false;
-        // Small appends to the page cache need no turn of the shard, and so no look.
+        // Appends on the fast path need no tick of the shard, so they trigger no check.
         self.check_dir_fence();
         let (logs, state) = (&self.logs, &self.states.store);
         let synced = |slot: usize| {

@@ -1,4 +1,4 @@
-//! A shard's partitions on their way to the disk, and the callers that wait for them.
+//! Makes a shard's partitions durable, by journal frames or syncs, and completes the requests that wait for that.
 //!
 //! A small frame waits while another one is under way (`FRAME_BYTES_WORTH`), so that clients with small
 //! batches share a device write. The shard sleeps meanwhile: a shard that spins keeps the kernel worker that
@@ -17,23 +17,23 @@ use crate::journal::{self, Availability, Sink};
 use crate::log::{AppendRequest, Log, SyncOutcome};
 use crate::offset::Offset;
 
-/// A partition and who waits on it.
+/// A log that the shard owns, with its queued appends and its waiters.
 pub(super) struct OwnedLog {
     pub(super) log: Box<Log>,
     pub(super) queue: Vec<AppendRequest<AppendReply>>,
     pub(super) waiters: Vec<Waiter>,
-    /// What is counted of it.
+    /// Its unsynced bytes and open files, as they were last counted.
     pub(super) share: Share,
     /// Changes of its values that are not written.
     pub(super) changes: Vec<ChangeRequest>,
-    /// Those that are, and wait for the appends before them; with their numbers.
+    /// Written changes that wait for the appends before them, with their sequence numbers.
     pub(super) changed: Vec<(u64, ChangeRequest)>,
     /// The changes written so far are durable when all below this number are.
     pub(super) changed_below: u64,
     pub(super) journal_bypass: JournalBypass,
 }
 
-/// Somebody who waits for an offset.
+/// A request that waits for an offset to become durable.
 pub(super) struct Waiter {
     pub(super) up_to: i64,
     /// Changes of values below this number must be durable as well.
@@ -71,7 +71,7 @@ impl OwnedLog {
             && self.changed.is_empty()
     }
 
-    /// True if somebody waits for more than the journal has or will have when its frames complete.
+    /// True if a waiter needs more than the journal will hold when its frames complete.
     fn wants_sync(&self) -> bool {
         self.waiters.iter().any(|waiter| match waiter.kind {
             WaiterKind::Append(..) | WaiterKind::Flush(_) | WaiterKind::Change(_) => {
@@ -88,7 +88,7 @@ impl Shard {
         for slot in std::mem::take(&mut self.sync_due) {
             let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { continue };
             answer_waiters(owned, self.states.durable(), &mut self.answers);
-            // A running one may not cover what came since; its end starts the next.
+            // A running sync may not cover later writes. Its completion starts the next one.
             if !owned.log.is_syncing() && owned.wants_sync() {
                 self.start_sync(slot);
             }
@@ -96,7 +96,7 @@ impl Shard {
         self.sync_changes();
     }
 
-    /// Has a log go on that a read-only file system has suspended, if that takes writes again.
+    /// Resumes a log that a read-only file system has suspended, if that is writable again.
     pub(super) fn resume(&mut self, slot: Slot) {
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
         if !owned.log.is_suspended() {
@@ -130,7 +130,7 @@ impl Shard {
                     self.commit.sync(file, slot as u64);
                 }
             }
-            // Nothing was forgotten: it is tried again when somebody asks, or writes.
+            // No file was dropped from the list: the next flush or write retries the sync.
             Err(error) => {
                 answer_waiters(owned, self.states.durable(), &mut self.answers);
                 fail_waiters(owned, &error, &mut self.answers);
@@ -139,7 +139,7 @@ impl Shard {
         self.checkpoints.count(owned);
     }
 
-    /// Takes what has finished; true if there was anything.
+    /// Processes completed frames and syncs. Returns true if there were any.
     pub(super) fn reap(&mut self) -> bool {
         let any = self.reap_once();
         // Nothing would wake the shard for what it has got while it handed a sync over.
@@ -175,8 +175,7 @@ impl Shard {
         any
     }
 
-    /// Finds out whether the directory is still the engine's. If not, appends are refused from here on, and nobody is told
-    /// that anything is durable.
+    /// Checks that the engine still owns the directory. If not, it refuses appends from here on, and acknowledges nothing as durable.
     pub(super) fn check_dir_fence(&mut self) {
         let Err(error) = self.owner.verify_if_due() else { return };
         for owned in self.logs.iter_mut().flatten() {
@@ -201,7 +200,7 @@ impl Shard {
         }
     }
 
-    /// From here on segments are synced instead: another way to the disk, whose results are its own.
+    /// After the journal has failed, durable appends sync their segments, which does not depend on the journal.
     fn on_journal_lost(&mut self, error: &std::io::Error) {
         tracing::error!(%error, "the journal failed; durable appends sync their segments from now on");
         self.events.note(EventKind::JournalFailed, error);
@@ -280,7 +279,7 @@ pub(super) fn answer_waiters(owned: &mut OwnedLog, state: u64, answers: &mut Ans
     }
 }
 
-/// Tells everybody who waits that it will not come.
+/// Fails all waiters of a partition.
 pub(super) fn fail_waiters(owned: &mut OwnedLog, error: &Error, answers: &mut Answers) {
     for waiter in owned.waiters.drain(..) {
         waiter.fail(error, answers);

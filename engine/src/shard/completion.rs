@@ -1,5 +1,4 @@
-//! How an answer gets from a shard to whoever asked: a [`Pending`] for one, a [`CompletionQueue`]
-//! for many.
+//! Delivers results from a shard to its callers: a [`Pending`] for one result, a [`CompletionQueue`] for many.
 
 #![forbid(unsafe_code)]
 
@@ -61,7 +60,7 @@ impl AppendInfo {
 pub struct Completion {
     /// The number the append was submitted with.
     pub token: u64,
-    /// What became of it.
+    /// The result of the append.
     pub result: Result<AppendInfo>,
 }
 
@@ -193,17 +192,17 @@ struct Cell<T> {
     is_set: AtomicBool,
 }
 
-/// What to do with an answer when it comes.
+/// A callback that gets the result.
 type Callback<T> = Box<dyn FnOnce(Result<T>) + Send>;
 
-/// How far an answer is.
+/// The state of a [`Pending`].
 enum ReplyState<T> {
     Awaited,
-    /// A thread sleeps over it. Waking is a system call, even with nobody to wake.
+    /// A thread is blocked on it. This is noted because a wake-up is a system call even if nobody sleeps.
     Slept,
     /// A task awaits it.
     By(TaskWaker),
-    /// Nobody waits; somebody is to be called.
+    /// A callback is registered.
     Then(Callback<T>),
     Here(Result<T>),
     Taken,
@@ -400,7 +399,7 @@ fn deadline(timeout: Duration) -> Instant {
 pub(crate) enum Reply {
     One(Promise<AppendInfo>),
     Queue(ToQueue),
-    /// To who handed the records over, which are taken when their turn comes.
+    /// To an accumulator, whose records are drained when their turn comes.
     Gather(DrainHandle),
     /// To the thread that runs the shard now, by [`Answers::here`].
     Here,
@@ -418,7 +417,7 @@ impl Reply {
         Reply::Queue(ToQueue { queue: Some(queue), token, engine })
     }
 
-    /// Nobody is to be told: whoever asked knows already.
+    /// Drops the reply without a completion, since the caller has the result already.
     pub(crate) fn forget(self) {
         if let Reply::Queue(mut to) = self {
             to.queue = None;
@@ -478,7 +477,7 @@ impl Answers {
     }
 
     pub(crate) fn deliver(&mut self) {
-        // Nothing new for a queue must not wake its host: a turn without answers would, every time.
+        // A queue without new completions must not wake its host, or every tick would.
         for (queue, done) in self.queues.iter_mut().filter(|(_, done)| !done.is_empty()) {
             hand_over(self.engine, queue.as_ref(), done);
         }
@@ -507,7 +506,7 @@ fn hand_over(engine: EngineId, queue: &dyn CompletionSink, done: &mut Vec<Comple
     }
 }
 
-/// One object, whatever its type's table.
+/// Compares the addresses of two sinks, and ignores their vtables.
 fn is_same(a: &Arc<dyn CompletionSink>, b: &Arc<dyn CompletionSink>) -> bool {
     std::ptr::addr_eq(Arc::as_ptr(a), Arc::as_ptr(b))
 }

@@ -1,4 +1,4 @@
-//! Decides when the durable appends of a partition go straight to their segment, which is then synced.
+//! Decides when the durable appends of a partition bypass the journal, and sync their segment instead.
 //!
 //! A record in the journal reaches the disk twice. That costs more than a sync when many bytes wait on one partition.
 

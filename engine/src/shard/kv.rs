@@ -1,13 +1,11 @@
-//! Changes of values: into the state file, into the journal, and who waits for them.
+//! Changes of the key-value store: the shard writes them to the state file and to the journal, and completes their waiters.
 //!
-//! A change of a partition's values waits in its shard together with the appends of its tick. It is
-//! written before them and goes into the frame before them; whoever waits for it to be durable waits
-//! for the appends that came before it as well, and a durable append waits for every change of its
-//! partition that was written before it. So durable means the whole prefix, of both.
+//! A change of a partition's values is queued with the appends of its tick, and is written and journalled before them. A durable change
+//! waits for the earlier appends of its partition, and a durable append waits for the earlier changes. So what is durable is always a
+//! prefix of both.
 //!
-//! Changes are handed to the journal in the order of their numbers. Those that nobody waits for are
-//! kept for the next frame that somebody does wait for, up to a bound; past it a sync of the state
-//! file makes them durable, as it does without a journal.
+//! Changes enter the journal in the order of their sequence numbers. Those without a waiter are kept, up to a bound, for the next frame
+//! that has one. Beyond the bound, and without a journal, a sync of the state file makes them durable.
 
 #![forbid(unsafe_code)]
 
@@ -30,8 +28,8 @@ pub(super) const STATE_OWNER: Slot = Slot::MAX;
 pub(super) const STATE_TOKEN: u64 = 1 << 47;
 /// What a change in the journal has in the place of a topic.
 const STATE_TOPIC: &str = "loglane-state";
-/// Looks for the end of another shard's sync before this one writes the file anew instead: whoever
-/// runs that shard may be waiting for us.
+/// How often a shard polls for the end of another shard's sync before it rewrites the file instead. It cannot block, since the thread that
+/// runs the other shard may be waiting for this one.
 const BUSY_POLLS_MAX: u32 = 100;
 
 /// A change on its way through a shard: checked by the caller's thread.
@@ -43,7 +41,7 @@ pub(crate) struct ChangeRequest {
     pub(crate) promise: Promise<()>,
 }
 
-/// What a shard knows of the changes that it made.
+/// A shard's bookkeeping of its key-value changes.
 pub(super) struct KvChanges {
     pub(super) store: Arc<Store>,
     topic: TopicPartition,
@@ -350,15 +348,14 @@ impl Shard {
         self.answer_changes();
     }
 
-    /// Tells everybody who waits for a change of no partition that it will not come.
+    /// Fails the waiters of changes that belong to no partition.
     pub(super) fn refuse_changes(&mut self, error: &Error) {
         for (_, promise) in self.states.waiters.drain(..) {
             promise.answer(Err(error.repeat()));
         }
     }
 
-    /// Tells everybody who waits for a change that no frame has that it will not come. A checkpoint
-    /// tries again.
+    /// Fails the waiters of changes that are in no frame. A checkpoint retries the sync.
     fn fail_changes(&mut self, error: &Error) {
         let covered = self.states.journalled.max(self.states.store.synced());
         self.states.wanted = self.states.wanted.min(covered);

@@ -1,4 +1,4 @@
-//! The lane of a shard that callers run too.
+//! The I/O lane of a shard that callers' threads run too.
 //!
 //! A ring belongs to the thread that made it. So a caller writes its frame itself, and leaves everything else in the backlog
 //! for the shard's thread.
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::Duration;
 
-/// A lane that its own thread uses as ever, and others only for what they do themselves.
+/// A lane that the shard's thread uses in full, and that other threads use only for their own writes.
 pub(super) struct LentLane {
     lane: Box<dyn Lane>,
     owner: ThreadId,

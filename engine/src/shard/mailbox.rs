@@ -1,8 +1,7 @@
-//! A shard's mailbox: a bounded queue that many threads fill and one empties, without a lock.
+//! A shard's mailbox: a bounded, lock-free queue with many senders and one receiver.
 //!
-//! Beside the queue stands the rule that loses no wake-up. The receiver says that it will sleep, and *then* looks
-//! once more. A sender queues its value, and *then* asks whether the receiver sleeps. With a full fence between
-//! the two steps on both sides, at least one of them sees the other.
+//! No wake-up is lost. The receiver announces that it will sleep, and *then* checks the queue once more. A sender queues its value, and
+//! *then* checks whether the receiver sleeps. With a full fence between the two steps on both sides, at least one of them sees the other.
 //!
 //! A value that nobody will take is dropped, which answers whoever waits for it: the receiver empties the queue when it
 //! goes, and a sender that comes later does so itself.
@@ -87,8 +86,8 @@ impl<T: Send> Sender<T> {
         sleeping.load(Ordering::Relaxed) && sleeping.swap(false, Ordering::AcqRel)
     }
 
-    /// This thread has the receiver look after what it sends now, so nobody has to wake it. A receiver that goes to sleep
-    /// meanwhile says so again.
+    /// Suppresses wake-ups, because this thread will run the receiver for what it sends now. A receiver that goes to sleep meanwhile
+    /// enables them again.
     pub(crate) fn suppress_wakeup(&self) {
         self.shared.sleeping.store(false, Ordering::Relaxed);
     }

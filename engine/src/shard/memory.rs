@@ -1,4 +1,4 @@
-//! How many bytes of memory a shard holds.
+//! Counts the memory that a shard holds.
 
 #![forbid(unsafe_code)]
 
@@ -11,7 +11,7 @@ use crate::log::{AppendRequest, Staged};
 use crate::memory::{self, EngineMemory};
 
 impl Shard {
-    /// Counts them: a turn that nobody's appends wait long for, some 0.1 µs for each log.
+    /// Counts the bytes. This takes about 0.1 µs for each log, so it hardly delays appends.
     pub(super) fn memory(&self) -> EngineMemory {
         let mut memory = EngineMemory {
             mailboxes: self.receiver.memory_bytes(),

@@ -1,4 +1,4 @@
-//! A shard: one thread that owns some of the partitions, with one lane for what may block.
+//! A shard: the single writer of some of the partitions. It has one thread, and one I/O lane for operations that may block.
 //!
 //! ```text
 //! tick:  drain the mailbox ─▶ one write per partition, one frame of the journal for all
@@ -8,13 +8,13 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `mod.rs` | the outside: messages, the handle, the thread |
+//! | `mod.rs` | the interface: messages, the handle, the thread |
 //! | `tick.rs` | the loop: messages in, writes out |
 //! | `commit.rs` | what makes things durable: frames, syncs, and who waits for them |
 //! | `kv.rs` | changes of values, in order with appends |
-//! | `checkpoint.rs` | when segments are synced though nobody waits |
-//! | `park.rs` | letting go of partitions that nobody uses |
-//! | `accumulator.rs` | records that come one by one, taken by the batch |
+//! | `checkpoint.rs` | background syncs of segments |
+//! | `park.rs` | closing idle partitions |
+//! | `accumulator.rs` | single records, drained as batches |
 //! | `runner.rs` | who runs it: its thread, a caller that waits for its answer, or the host |
 //!
 //! Nothing here is shared with another shard. A lone request is served at once: ticks have no timer,
@@ -76,15 +76,15 @@ use tick::Shard;
 /// A partition's place in its shard.
 pub(crate) type Slot = usize;
 
-/// Work on a log; it answers for itself, and says that all is closed by being dropped.
+/// A closure that runs on a log and sends its own reply. If it is dropped, its caller learns that the engine is closed.
 pub(crate) type Work = Box<dyn FnOnce(&mut Log) + Send>;
 
-/// What a shard does.
+/// A request to a shard.
 pub(crate) enum Message {
     /// Takes a partition over.
     Adopt(Slot, Box<Log>),
     Append(Slot, AppendRequest<AppendReply>),
-    /// One after the other.
+    /// Several appends, in order.
     Appends(Slot, Vec<AppendRequest<AppendReply>>),
     /// Changes values: of a partition, in order with its appends, or of no partition.
     Change(Option<Slot>, ChangeRequest),
@@ -102,7 +102,7 @@ pub(crate) enum Message {
     SyncSealed(Slot, Promise<Offset>),
     /// Writes the checkpoint files.
     StorePoints(Promise<()>),
-    /// Brings its files to where a clean close leaves them.
+    /// Writes and syncs what a clean close would, before the partition is parked.
     Rest(Slot, Promise<ParkProgress>),
     /// Lets go of a partition that nobody can reach; with whether its log may forget what a restart would.
     Park(Slot, bool, Promise<Option<ParkedState>>),
@@ -144,7 +144,7 @@ pub(crate) struct AppendReply {
     pub(crate) bytes: u64,
 }
 
-/// The outside of a shard.
+/// The handle through which other threads send requests to a shard.
 pub(crate) struct ShardHandle {
     pub(crate) engine: EngineId,
     sender: Sender<Message>,
@@ -161,8 +161,8 @@ pub(crate) struct ShardHandle {
 }
 
 impl ShardHandle {
-    /// Waits for an answer of this shard. Who sends what leads to it asks [`EngineId::check`] before: here it is
-    /// too late to take it back.
+    /// Waits for a reply of this shard. The caller calls [`EngineId::check`] before it sends the request, since it cannot take the request
+    /// back here.
     pub(crate) fn wait<T>(&self, pending: Pending<T>) -> Result<T> {
         if !pending.is_ready() {
             self.engine.check("this call")?;
@@ -198,7 +198,7 @@ impl ShardHandle {
         self.send_for(WaitMode::GoesOn, message);
     }
 
-    /// As [`ShardHandle::send`]. If the asker waits, the message may be done when this returns.
+    /// As [`ShardHandle::send`]. If the caller waits, the message may be done when this returns.
     pub(crate) fn send_for(&self, wait_mode: WaitMode, mut message: Message) {
         let mut drove = false;
         loop {
@@ -311,7 +311,7 @@ impl ShardHandle {
     fn reserve(&self, bytes: u64) -> bool {
         self.spent.free();
         let before = self.inflight_bytes.fetch_add(bytes, Ordering::AcqRel);
-        // What comes alone is always let in, however large.
+        // A request is always admitted to an empty queue, however large it is.
         let fits = before == 0 || before + bytes <= self.inflight_bytes_max;
         if !fits {
             self.inflight_bytes.fetch_sub(bytes, Ordering::AcqRel);
@@ -379,7 +379,7 @@ impl ShardHandle {
                 tracing::error!("a shard's thread panicked");
             }
         }
-        // A shard that callers run knows, through what it calls, its own handle.
+        // A shard that callers run holds its own handle through its callbacks, which is a cycle of references.
         if let Some(mut shard) = self.runner.take() {
             shard.commit.end_growth();
         }
@@ -392,7 +392,7 @@ pub(crate) type RetiredSink = Arc<dyn Fn(Vec<RetiredSegment>) + Send + Sync>;
 /// Writes the recovery points of the directory now.
 pub(crate) type StoreRecoveryPoints = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
-/// What a shard tells about itself, for statistics.
+/// The gauges of a shard.
 #[derive(Debug, Default)]
 pub(crate) struct Gauges {
     /// Bytes of the journal that a restart would read.
@@ -420,11 +420,11 @@ pub(crate) struct Setup {
     pub(crate) files: FileMaker,
     /// Journals of earlier sessions are there, which a crash would replay.
     pub(crate) old_journals: Arc<AtomicBool>,
-    /// Tells whether syncs can be believed.
+    /// Detects a file system on which syncs succeed without writing.
     pub(crate) alive: HealthProbe,
     /// The values of the directory.
     pub(crate) state: Arc<Store>,
-    /// Where it is told what happens.
+    /// Receives the shard's events.
     pub(crate) events: Arc<Events>,
     /// Tells whether the directory is still the engine's.
     pub(crate) owner: Arc<DirFence>,

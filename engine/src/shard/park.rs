@@ -1,5 +1,5 @@
-//! Letting go of partitions that nobody uses, without keeping others waiting: what a close would sync on the
-//! spot is synced here like everything else, and the partition stays until then.
+//! Parks idle partitions without blocking the shard. What a close would sync at once is synced in the background here, and the partition
+//! stays open until then.
 
 #![forbid(unsafe_code)]
 
@@ -8,19 +8,19 @@ use super::{Slot, closed};
 use crate::error::Result;
 use crate::log::ParkedState;
 
-/// How far a partition's files are on their way to where a clean close leaves them.
+/// How far a partition is from the state of a clean close.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ParkProgress {
-    /// They are there, on disk.
+    /// Its files are as after a clean close, and synced.
     Done,
     /// A sync is under way.
     Syncs,
-    /// Somebody waits for something of it.
+    /// It has queued requests or waiters.
     Busy,
 }
 
 impl Shard {
-    /// Brings a partition's files to where a clean close leaves them.
+    /// Writes and syncs what a clean close of the partition would.
     pub(super) fn bring_to_rest(&mut self, slot: Slot) -> Result<ParkProgress> {
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else {
             return Err(closed());

@@ -1,4 +1,4 @@
-//! Batches that have been copied, on their way back to the threads that made them.
+//! Returns the buffers of written batches to the callers' threads, which free them.
 //!
 //! Memory goes back to where it was allocated. If shards freed it, they and their callers would wait for one another at
 //! the allocator's lock: with glibc's that halved the rate of many small appends.
@@ -10,14 +10,14 @@ use crate::sync::Mutex;
 use bytes::Bytes;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// With fewer, nobody is in anybody's way.
+/// Fewer batches cause no contention at the allocator.
 const WORTH_IT: usize = 8;
 
-/// What a shard has left for whoever appends next: at most one write's batches.
+/// The buffers that a shard has left for the next caller to free: at most those of one write.
 #[derive(Debug, Default)]
 pub(super) struct RecycleBin {
     batches: Mutex<Vec<Bytes>>,
-    /// For looking without the lock.
+    /// Whether there are any, which can be read without the lock.
     any: AtomicBool,
 }
 

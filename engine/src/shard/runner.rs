@@ -1,6 +1,6 @@
-//! Who runs a shard: its own thread, a caller that waits for an answer, or the host.
+//! Decides which thread runs a shard: its own, a caller that waits for a reply, or a thread of the host.
 //!
-//! A shard that nobody runs lies in its seat. Whoever takes it out runs it, and puts it back.
+//! A shard that no thread runs lies in a [`ShardCell`]. A thread takes it out, runs it, and puts it back.
 //!
 //! ```text
 //! own thread:  nothing to do ─▶ leave the shard here, sleep ─▶ woken by a message, or by what a caller left ─▶ take it
@@ -39,7 +39,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::Thread;
 use std::time::Duration;
 
-/// Whether a thread waits for the answer to a message right after it has sent it.
+/// Whether the sender of a message waits for the reply right away.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum WaitMode {
     /// It may run the shard.
@@ -66,7 +66,7 @@ pub fn awaiting<T>(f: impl FnOnce() -> T) -> T {
     during(WaitMode::Waits, f)
 }
 
-/// Runs `f` on a thread of which this is said.
+/// Runs `f` with this wait mode set for the thread.
 fn during<T>(wait_mode: WaitMode, f: impl FnOnce() -> T) -> T {
     struct Before(WaitMode);
     impl Drop for Before {
@@ -78,10 +78,10 @@ fn during<T>(wait_mode: WaitMode, f: impl FnOnce() -> T) -> T {
     f()
 }
 
-/// Where a shard is while nobody runs it; empty while somebody does.
+/// Holds a shard while no thread runs it, and is empty otherwise.
 type ShardCell<'a> = MutexGuard<'a, Option<Box<Shard>>>;
 
-/// The place of one shard.
+/// Hands one shard from thread to thread.
 pub(super) struct ShardRunner {
     shard: Mutex<Option<Box<Shard>>>,
     /// The shard's own thread; callers and the host run a shard without one.
@@ -105,7 +105,7 @@ pub(super) struct ShardRunner {
 /// What a shard has to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum PendingWork {
-    /// Nothing, but for what the clock brings.
+    /// Nothing until a timer is due.
     Nothing,
     /// Nothing until the disk is done with something.
     Disk,
@@ -137,7 +137,7 @@ impl ShardRunner {
         self.lock().take()
     }
 
-    /// The shard's thread says who it is, before anything else.
+    /// Registers the shard's thread. That thread calls this first.
     pub(super) fn begin(&self) {
         let _ = self.thread.set(std::thread::current());
     }
@@ -342,7 +342,7 @@ impl ShardHandle {
         appended.flatten().ok_or_else(|| bytes.unwrap_or_default())
     }
 
-    /// Appends the short way, on this thread. `None` if that cannot be; then nothing has happened.
+    /// Appends on the fast path, on this thread. `None` if that cannot be; then nothing has happened.
     #[inline]
     pub(crate) fn append_fast(
         &self,
@@ -442,13 +442,13 @@ impl Shard {
     fn has_more(&self, pending: usize) -> bool {
         match self.left() {
             PendingWork::Nothing => false,
-            // What ends will wake it, and it will look at the rest then.
+            // The next completion wakes the thread, which then sees the rest.
             PendingWork::Disk => self.commit.lane.pending() > pending,
             PendingWork::Work => pending == 0 || !self.is_idle(),
         }
     }
 
-    /// Appends the short way, for a caller that runs this shard. `None` if that cannot be.
+    /// Appends on the fast path, for a caller that runs this shard. `None` if that cannot be.
     #[inline]
     fn append_fast(
         &mut self,

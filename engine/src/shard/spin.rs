@@ -1,7 +1,7 @@
-//! Waiting for something that comes in microseconds: looking again and again, for a short while.
+//! Spin-waits briefly for results that arrive within microseconds.
 //!
-//! A sleep and a wake cost 13 µs and more, which is half of what a fast disk takes. But a thread that
-//! looks around takes a core from those that work, so only as many do as shards leave cores to spare.
+//! A sleep and a wake-up cost 13 µs and more, which is half of what a fast disk takes. But a spinning thread takes a core from working
+//! ones, so threads spin only on cores that the shards leave idle.
 
 #![forbid(unsafe_code)]
 
@@ -14,21 +14,21 @@ use std::time::{Duration, Instant};
 /// A little longer than a durable append takes on a fast disk.
 const SPIN: Duration = Duration::from_micros(80);
 
-/// Looks between two looks at the clock.
+/// Spins between two reads of the clock.
 const SPINS_PER_CLOCK_READ: u32 = 8;
 
-/// So many times in a row in vain, and it is left alone: the disk takes longer.
+/// After this many vain spins in a row a thread stops spinning, since the disk is too slow for it.
 const TRIES: u32 = 4;
 
-/// Now and then it is tried again: it may be another disk, or another work.
+/// It spins again once in this many waits, since the disk or the workload may have changed.
 const RETRY_PERIOD: u32 = 32;
 
 thread_local! {
-    /// Times in a row that this thread has looked around in vain, or left it alone.
+    /// How many times in a row this thread has spun in vain, or has not spun.
     static IN_VAIN: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Shards that are awake, and threads that look around for their answers.
+/// Shards that are awake, and threads that spin for their answers.
 static AWAKE: AtomicUsize = AtomicUsize::new(0);
 
 /// Counts a shard as one that needs a core, while it lives.
@@ -47,8 +47,8 @@ impl Drop for Awake {
     }
 }
 
-/// Looks until `done` or a short time is over, unless others are awake for every core, or what this thread
-/// waited for lately took longer: what a thread does before it sleeps over something that shards bring.
+/// Spins until `done` is true or a short time is over. It does not spin if all cores are busy, or if this thread's recent waits took
+/// longer. A thread calls this before it blocks on a shard's reply.
 pub fn spin_until(done: impl Fn() -> bool) {
     if done() {
         return;
@@ -59,7 +59,7 @@ pub fn spin_until(done: impl Fn() -> bool) {
     IN_VAIN.set(if came { 0 } else { in_vain.wrapping_add(1) });
 }
 
-/// True if it came; also if others need the core, which is not in vain.
+/// Returns true if the result came, and also if others need the core, which does not count as a vain spin.
 fn spin(done: impl Fn() -> bool) -> bool {
     let start = Instant::now();
     let _awake = Awake::new();

@@ -1,4 +1,4 @@
-//! The loop of a shard: messages in, writes out.
+//! The event loop of a shard: each tick drains the mailbox, and writes the appends.
 
 #![forbid(unsafe_code)]
 
@@ -29,23 +29,22 @@ use std::time::Duration;
 /// that the first of them does not wait for the last for long.
 const TICK_REQUESTS: usize = 2048;
 
-/// Looks for one more append before a frame goes off: about as long as a caller that sends to one
-/// partition after the other needs between two of them.
+/// How often the shard polls for another append before it submits a frame. That takes about as long as a caller needs between its appends
+/// to two partitions.
 const BURST_POLLS: u32 = 60;
 
-/// Turns an idle shard looks around before it sleeps: a futex wake costs 13 µs, a spin 0.2 µs.
+/// How often an idle shard spins before it sleeps: a futex wake costs 13 µs, a spin 0.2 µs.
 const IDLE_SPINS: u32 = 200;
 
 /// For each frame that is under way the next one gathers this much before it follows: several clients
 /// with small batches share a write, and larger batches go out side by side.
 const FRAME_BYTES_WORTH: u64 = 8 << 10;
 
-/// Times it gives its core away and looks again while a frame is on the disk, before it sleeps. Ten times as many
-/// cost twice the CPU, and a fifth of the rate with 64 appends under way: the core is wanted elsewhere.
+/// How often the shard yields and polls while a frame is in flight, before it sleeps. Ten times as many cost twice the CPU, and a fifth of
+/// the rate with 64 appends in flight, because other threads need the core.
 const FRAME_YIELDS: u32 = 20;
 
-/// A shard that has nothing to do looks up this often: for checkpoints that are due, and in case a
-/// wake-up went wrong.
+/// An idle shard wakes this often, for checkpoints that are due, and in case a wake-up was lost.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 /// One thread's partitions, and what it needs to write them.
@@ -197,7 +196,7 @@ impl Shard {
         taken > 0 || finished || self.writes > 0 && !self.dirty.is_empty()
     }
 
-    /// Handles what the mailbox has; how many.
+    /// Handles the messages in the mailbox, and returns their number.
     fn take_messages(&mut self) -> usize {
         let (mut taken, mut looks) = (0, 0);
         while taken < TICK_REQUESTS {
@@ -385,9 +384,8 @@ impl Shard {
         result
     }
 
-    /// Writes what the mailbox brought, partition by partition. Those whose appends are for the disk
-    /// wait while the journal has its hands full, unless they must be written `now`: so the next
-    /// frame gathers what comes while the last ones are under way.
+    /// Writes what the mailbox brought, partition by partition. Those whose appends are for the disk wait while the journal is busy, unless
+    /// they must be written `now`: so the next frame gathers what comes while the last ones are under way.
     ///
     /// The disk comes first: a frame with all of them is on its way while the page cache takes the
     /// same bytes, one partition after the other.
@@ -528,7 +526,7 @@ impl Shard {
         })
     }
 
-    /// Answers what a write finished; notes who waits for the disk.
+    /// Completes the appends that a write has finished, and registers those that wait for durability.
     fn take_outcomes(&mut self, slot: Slot) {
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
         let mut waits = !owned.waiters.is_empty();
@@ -563,7 +561,7 @@ impl Shard {
             false => return,
         };
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
-        // The sync that straight appends wait for writes these pages.
+        // The sync that appends which bypass the journal wait for writes these pages.
         let is_synced_soon = owned.journal_bypass.is_on() && !owned.waiters.is_empty();
         if let Some((file, position, length)) = owned.log.take_writeback(length_max)
             && !is_synced_soon
@@ -603,7 +601,7 @@ impl Shard {
         }
     }
 
-    /// Takes a partition out of the shard's books.
+    /// Removes a partition from the shard.
     pub(super) fn take_owned(&mut self, slot: Slot) -> Option<OwnedLog> {
         let mut owned = self.logs.get_mut(slot).and_then(Option::take)?;
         self.checkpoints.discount(&mut owned);

@@ -1,4 +1,4 @@
-//! Truncations and resets: the steps of `log/truncate.rs`, and what the shard's journal does for them.
+//! Truncations and resets on a shard: it runs the steps of `log/truncate.rs`, and records the truncation in its journal.
 
 #![forbid(unsafe_code)]
 
@@ -12,11 +12,11 @@ use crate::offset::Offset;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How long a wait for the disk takes at most before it looks again.
+/// The longest wait for the disk between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Shard {
-    /// Cuts a log at its end. Gives where it ends.
+    /// Truncates a log, and returns its new log end offset.
     pub(super) fn truncate(&mut self, slot: Slot, to: i64) -> Result<i64> {
         self.before_cut(slot)?;
         match self.with_log(slot, |log| log.begin_truncate(to))? {
@@ -32,8 +32,8 @@ impl Shard {
         self.carry_out(slot, &cut)
     }
 
-    /// Lets all that is under way for a partition finish: who waits for records is answered before they
-    /// go. Sees to it that the journal can take a cut at once.
+    /// Completes all I/O in flight for a partition, so that waiters get their replies before their records are truncated. It also makes
+    /// sure that the journal has room for the truncation.
     fn before_cut(&mut self, slot: Slot) -> Result<()> {
         self.cancel_copy_in(slot);
         self.write_dirty(true);
@@ -126,8 +126,8 @@ impl Shard {
         }
     }
 
-    /// Takes groups back that had read what is gone. On disk before the intent is cleared: after a crash a restart does
-    /// this too.
+    /// Lowers committed offsets that lie beyond the new log end. They are synced before the intent is cleared, and a restart after a crash
+    /// does the same.
     fn lower_groups(&self, slot: Slot, cut: &CutPoint) -> Result<()> {
         let owned = self.logs.get(slot).and_then(Option::as_ref).ok_or_else(closed)?;
         owned.log.shared.lower_groups(&self.states.store, cut.offset, true)

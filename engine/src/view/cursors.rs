@@ -1,4 +1,4 @@
-//! Committed offsets of consumer groups, for those who only look.
+//! Reads the committed offsets of consumer groups through a view.
 
 #![forbid(unsafe_code)]
 

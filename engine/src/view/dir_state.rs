@@ -1,5 +1,5 @@
-//! What a data directory says beside its partitions: who wrote it last, its checkpoint files, and what
-//! journals hold that segments may lack.
+//! The state of a data directory beside its partitions: its last writer, its checkpoint files, and the journal entries that segments may
+//! lack.
 //!
 //! ```text
 //! closed cleanly                       the segments have everything

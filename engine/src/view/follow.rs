@@ -1,4 +1,4 @@
-//! Following a writer: what it has appended and rolled since a look is taken in batch by batch.
+//! Follows a writer: adds what it has appended and rolled since a snapshot, batch by batch.
 
 #![forbid(unsafe_code)]
 

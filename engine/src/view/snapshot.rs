@@ -1,4 +1,4 @@
-//! One look at a partition: its log as the engine would find it if the writer stopped now.
+//! A snapshot of a partition: its log as recovery would find it if the writer stopped now.
 //!
 //! A look takes time, and the writer does not wait for it. What a look depends on is therefore read before
 //! and after it, and if it differs the look counts for nothing and another one follows:

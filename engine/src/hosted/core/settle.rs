@@ -1,4 +1,4 @@
-//! Bringing all of a log to its segments: before and after the host changes bytes that were told, and at the end.
+//! Syncs all of a hosted log to its segments: before and after the host changes bytes that it has reported, and at the close.
 
 #![forbid(unsafe_code)]
 
