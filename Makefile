@@ -22,15 +22,15 @@ plot: ## measure and draw docs/img/throughput.svg and fanout.svg (run it on a qu
 	@$(BUILT)/release/loglane bench durable-fanout --seconds $(PLOT_SECONDS) --json | tee target/fanout.jsonl
 	@$(BUILT)/release/plot fanout <target/fanout.jsonl >docs/img/fanout.svg
 
-plot-durable: ## a minute of durable appends and restarts of up to 16 GB, drawn (needs 40 GB and 10 minutes)
+plot-durable: ## a minute of durable appends and restarts of up to 16 GB, drawn into target/ (needs 40 GB and 10 minutes)
 	$(CARGO) build --release --quiet -p loglane-cli -p loglane-tests
-	@mkdir -p docs/img target
+	@mkdir -p target
 	@set -eo pipefail; l="$(BUILT)/release/loglane bench --quiet"; \
 	$$l append --class durable --in-flight 16 --seconds 60 --json | tee target/seconds.jsonl; \
 	for run in "1G 1" "4G 1" "16G 1" "4G 1000" "4G 20000"; do set -- $$run; \
 	  $$l restart --bytes $$1 --partitions $$2 --json; done | tee target/restart.jsonl
-	@$(BUILT)/release/plot seconds <target/seconds.jsonl >docs/img/durable.svg
-	@$(BUILT)/release/plot restart <target/restart.jsonl >docs/img/restart.svg
+	@$(BUILT)/release/plot seconds <target/seconds.jsonl >target/durable.svg
+	@$(BUILT)/release/plot restart <target/restart.jsonl >target/restart.svg
 
 SEGMENT_BYTES ?= 134217728
 bench-compaction: ## 1 GB with 10 % live keys, compacted by Kafka's Cleaner and by this, in turn; then appends beside it
