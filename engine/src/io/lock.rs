@@ -9,7 +9,7 @@
 //! A directory cannot be opened for writing, and a read lock does not keep others away: whoever opens the directory takes
 //! one, and then looks for those of others. Where a file system has no such locks, the lock file has to do.
 //!
-//! Forked processes let go of such locks (`held.rs`).
+//! Forked processes let go of such locks (`file_locks.rs`).
 
 use crate::error::{Error, Result};
 use crate::file_locks::{LockedFile, dir_of, id_of, is_locked_by_others};
