@@ -22,7 +22,7 @@ use std::time::Duration;
 pub(crate) type Address = (String, u16);
 
 /// Each step of opening a connection has to be over after this time.
-const CONNECT_TIME: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The memory for a response grows by at most this much before its bytes have come.
 const PIECE_BYTES: usize = 1 << 20;
 /// What the node calls this broker in its metrics.
@@ -30,7 +30,7 @@ const NAME: StrBytes = StrBytes::from_static_str("loglane");
 
 /// How nodes are reached.
 #[derive(Clone, Default)]
-pub(crate) struct Way {
+pub(crate) struct ClientSecurity {
     /// What connections are encrypted with.
     pub(crate) tls: Option<Arc<ClientConfig>>,
     /// As whom the broker logs in.
@@ -39,7 +39,7 @@ pub(crate) struct Way {
 
 /// What a node tells of itself in its answer to ApiVersions.
 #[derive(Clone, Default, Debug)]
-pub(crate) struct Abilities {
+pub(crate) struct NodeApiVersions {
     /// The versions of its APIs, by their keys.
     pub(crate) apis: BTreeMap<i16, VersionRange>,
     /// The features that are on in the cluster, with their levels.
@@ -48,25 +48,25 @@ pub(crate) struct Abilities {
 
 pub(crate) struct Connection {
     stream: Stream,
-    interest: Interest,
+    cancellation: Cancellation,
     next: i32,
-    pub(crate) abilities: Abilities,
+    pub(crate) api_versions: NodeApiVersions,
 }
 
 /// Whether anybody still wants the answers of a node.
-struct Interest {
+struct Cancellation {
     end: End,
-    is_needless: Box<dyn Fn() -> bool + Send + Sync>,
+    is_cancelled: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
-impl Interest {
+impl Cancellation {
     /// The patience of a thread that waits for this time at most.
-    fn for_time(&self, time: Duration) -> impl Fn() -> io::Result<()> {
+    fn after(&self, time: Duration) -> impl Fn() -> io::Result<()> {
         let until = runtime::now() + time;
         move || {
             let (kind, why) = match () {
                 () if self.end.is_set() => (ErrorKind::ConnectionAborted, "this broker stops"),
-                () if (self.is_needless)() => (ErrorKind::ConnectionAborted, "another node leads"),
+                () if (self.is_cancelled)() => (ErrorKind::ConnectionAborted, "another node leads"),
                 () if runtime::now() >= until => (ErrorKind::TimedOut, "there is no answer"),
                 () => return Ok(()),
             };
@@ -77,38 +77,47 @@ impl Interest {
 
 impl Connection {
     /// Connects, asks which versions the node has, and logs in if it has to.
-    pub(crate) fn open(address: &Address, way: &Way, end: &End) -> io::Result<Connection> {
-        Connection::open_unless(address, way, end, || false)
+    pub(crate) fn open(
+        address: &Address,
+        security: &ClientSecurity,
+        end: &End,
+    ) -> io::Result<Connection> {
+        Connection::open_unless(address, security, end, || false)
     }
 
-    /// Does the same as [`Connection::open`]. The opening and all later calls stop waiting for the node as soon as `is_needless` is true.
+    /// Does the same as [`Connection::open`]. The opening and all later calls stop waiting for the node as soon as `is_cancelled` is true.
     pub(crate) fn open_unless(
         address: &Address,
-        way: &Way,
+        security: &ClientSecurity,
         end: &End,
-        is_needless: impl Fn() -> bool + Send + Sync + 'static,
+        is_cancelled: impl Fn() -> bool + Send + Sync + 'static,
     ) -> io::Result<Connection> {
         let (host, port) = address;
         let named =
             |error: io::Error| io::Error::new(error.kind(), format!("{host}:{port}: {error}"));
-        let interest = Interest { end: end.clone(), is_needless: Box::new(is_needless) };
-        Connection::try_open(address, way, interest).map_err(named)
+        let cancellation = Cancellation { end: end.clone(), is_cancelled: Box::new(is_cancelled) };
+        Connection::try_open(address, security, cancellation).map_err(named)
     }
 
-    fn try_open((host, port): &Address, way: &Way, interest: Interest) -> io::Result<Connection> {
+    fn try_open(
+        (host, port): &Address,
+        security: &ClientSecurity,
+        cancellation: Cancellation,
+    ) -> io::Result<Connection> {
         let socket = runtime::with(|runtime| {
-            runtime.connect(host, *port, &|| Box::new(interest.for_time(CONNECT_TIME)))
+            runtime.connect(host, *port, &|| Box::new(cancellation.after(CONNECT_TIMEOUT)))
         })?;
         // Every node that a member can work with has this version.
         let first = [(ApiVersionsRequest::KEY, VersionRange { min: 4, max: 4 })];
-        let abilities = Abilities { apis: first.into(), features: BTreeMap::new() };
-        let stream = Stream::new(socket, host, way.tls.as_ref(), &interest.for_time(CONNECT_TIME))?;
-        let mut connection = Connection { stream, interest, next: 0, abilities };
+        let api_versions = NodeApiVersions { apis: first.into(), features: BTreeMap::new() };
+        let stream =
+            Stream::new(socket, host, security.tls.as_ref(), &cancellation.after(CONNECT_TIMEOUT))?;
+        let mut connection = Connection { stream, cancellation, next: 0, api_versions };
         let who = ApiVersionsRequest::default()
             .with_client_software_name(NAME)
             .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
-        connection.abilities = Abilities::of(connection.call(&who, CONNECT_TIME)?)?;
-        if let Some(login) = &way.login {
+        connection.api_versions = NodeApiVersions::of(connection.call(&who, CONNECT_TIMEOUT)?)?;
+        if let Some(login) = &security.login {
             connection.log_in(login)?;
         }
         Ok(connection)
@@ -121,19 +130,19 @@ impl Connection {
         };
         let mechanism = StrBytes::from_static_str(login.mechanism.name());
         let handshake = SaslHandshakeRequest::default().with_mechanism(mechanism);
-        let offered = self.call(&handshake, CONNECT_TIME)?;
+        let offered = self.call(&handshake, CONNECT_TIMEOUT)?;
         if offered.error_code != 0 {
             return Err(refused(&format!("the node takes {:?}", offered.mechanisms)));
         }
-        let (mut proof, message) = SaslClient::begin(login)?;
+        let (mut sasl, message) = SaslClient::begin(login)?;
         let mut next = Some(message);
         while let Some(message) = next {
             let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
-            let response = self.call(&request, CONNECT_TIME)?;
+            let response = self.call(&request, CONNECT_TIMEOUT)?;
             if response.error_code != 0 {
                 return Err(refused(response.error_message.as_deref().unwrap_or_default()));
             }
-            next = proof.answer(&response.auth_bytes).map_err(refused)?;
+            next = sasl.answer(&response.auth_bytes).map_err(refused)?;
         }
         Ok(())
     }
@@ -145,22 +154,22 @@ impl Connection {
     pub(crate) fn call<R: Request>(
         &mut self,
         request: &R,
-        patience: Duration,
+        timeout: Duration,
     ) -> io::Result<R::Response> {
-        let version = self.abilities.version_of::<R>()?;
+        let version = self.api_versions.version_of::<R>()?;
         self.next = self.next.wrapping_add(1);
         let mut bytes = BytesMut::zeroed(4);
-        bytes.unsplit(written(request, version, self.next)?);
+        bytes.unsplit(encode_request(request, version, self.next)?);
         let size = u32::try_from(bytes.len() - 4).map_err(io::Error::other)?;
         if let Some(head) = bytes.first_chunk_mut() {
             *head = size.to_be_bytes();
         }
-        self.stream.send(&bytes, &self.interest.for_time(patience.max(CONNECT_TIME)))?;
-        let patience = self.interest.for_time(patience);
+        self.stream.send(&bytes, &self.cancellation.after(timeout.max(CONNECT_TIMEOUT)))?;
+        let interrupt = self.cancellation.after(timeout);
         let mut size = [0; 4];
-        size.copy_from_slice(&receive(&mut self.stream, 4, &patience)?);
+        size.copy_from_slice(&receive(&mut self.stream, 4, &interrupt)?);
         let size = usize::try_from(i32::from_be_bytes(size)).map_err(malformed)?;
-        let response = receive(&mut self.stream, size, &patience)?;
+        let response = receive(&mut self.stream, size, &interrupt)?;
         let (id, response) = read::<R>(response, version)?;
         match id == self.next {
             true => Ok(response),
@@ -170,25 +179,25 @@ impl Connection {
 }
 
 /// Memory is taken for bytes that have come, whatever their number is said to be.
-fn receive(stream: &mut Stream, count: usize, patience: Interrupt<'_>) -> io::Result<Bytes> {
+fn receive(stream: &mut Stream, count: usize, interrupt: Interrupt<'_>) -> io::Result<Bytes> {
     let (mut bytes, mut filled) = (BytesMut::new(), 0);
     while filled < count {
         if filled == bytes.len() {
             bytes.resize(count.min(filled + PIECE_BYTES), 0);
         }
-        match stream.read(bytes.get_mut(filled..).unwrap_or_default(), patience)? {
+        match stream.read(bytes.get_mut(filled..).unwrap_or_default(), interrupt)? {
             0 => return Err(ErrorKind::UnexpectedEof.into()),
             read => filled += read,
         }
         if filled < count {
-            patience()?;
+            interrupt()?;
         }
     }
     Ok(bytes.freeze())
 }
 
-impl Abilities {
-    fn of(response: ApiVersionsResponse) -> io::Result<Abilities> {
+impl NodeApiVersions {
+    fn of(response: ApiVersionsResponse) -> io::Result<NodeApiVersions> {
         if response.error_code != 0 {
             return Err(malformed(format!("ApiVersions has error {}", response.error_code)));
         }
@@ -199,7 +208,7 @@ impl Abilities {
         let features = response.finalized_features.iter();
         let features =
             features.map(|feature| (feature.name.to_string(), feature.max_version_level));
-        Ok(Abilities { apis: apis.collect(), features: features.collect() })
+        Ok(NodeApiVersions { apis: apis.collect(), features: features.collect() })
     }
 
     /// The latest version of a request that both know.
@@ -218,7 +227,11 @@ impl Abilities {
 }
 
 /// A request with its header.
-pub(super) fn written<R: Request>(request: &R, version: i16, id: i32) -> io::Result<BytesMut> {
+pub(super) fn encode_request<R: Request>(
+    request: &R,
+    version: i16,
+    id: i32,
+) -> io::Result<BytesMut> {
     let mut bytes = BytesMut::new();
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)

@@ -9,7 +9,7 @@
 #![forbid(unsafe_code)]
 
 use super::End;
-use super::connection::{Abilities, Address, Connection, Way};
+use super::connection::{Address, ClientSecurity, Connection, NodeApiVersions};
 use crate::runtime;
 use crate::sync::Mutex;
 use loglane_protocol::Request;
@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 pub(super) const RETRY: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 /// A thread that pauses looks this often whether the reason for that is gone.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The pause after the next failure.
 pub(super) fn later(pause: Duration) -> Duration {
@@ -45,18 +45,19 @@ pub(crate) struct Leader {
 pub(crate) struct Controllers {
     /// Any of them tells who leads.
     pub(crate) known: Vec<Address>,
-    pub(crate) way: Way,
+    pub(crate) security: ClientSecurity,
     pub(crate) end: End,
     leader: Mutex<Option<Leader>>,
-    abilities: Mutex<Arc<Abilities>>,
+    api_versions: Mutex<Arc<NodeApiVersions>>,
     /// Why the metadata log could not be read last.
     trouble: Mutex<Option<(ErrorKind, String)>>,
 }
 
 impl Controllers {
-    pub(crate) fn new(known: Vec<Address>, way: Way, end: &End) -> Controllers {
-        let (leader, abilities, trouble) = (Mutex::new(None), Mutex::default(), Mutex::new(None));
-        Controllers { known, way, end: end.clone(), leader, abilities, trouble }
+    pub(crate) fn new(known: Vec<Address>, security: ClientSecurity, end: &End) -> Controllers {
+        let (leader, api_versions, trouble) =
+            (Mutex::new(None), Mutex::default(), Mutex::new(None));
+        Controllers { known, security, end: end.clone(), leader, api_versions, trouble }
     }
 
     pub(crate) fn leader(&self) -> Option<Leader> {
@@ -80,7 +81,7 @@ impl Controllers {
     pub(super) fn pause_unless(&self, time: Duration, is_over: impl Fn() -> bool) -> bool {
         let until = runtime::now() + time;
         while !is_over() && runtime::now() < until {
-            if self.end.pause(LOOK_EVERY) {
+            if self.end.pause(POLL_INTERVAL) {
                 return true;
             }
         }
@@ -101,8 +102,8 @@ impl Controllers {
     }
 
     /// What the active controller has told of itself.
-    pub(crate) fn abilities(&self) -> Arc<Abilities> {
-        Arc::clone(&self.abilities.lock())
+    pub(crate) fn api_versions(&self) -> Arc<NodeApiVersions> {
+        Arc::clone(&self.api_versions.lock())
     }
 }
 
@@ -137,15 +138,15 @@ impl FromController for CreateTopicsResponse {
 }
 
 /// The way to the active controller, for one thread.
-pub(crate) struct Line {
+pub(crate) struct ControllerChannel {
     controllers: Arc<Controllers>,
     /// The connection, and the leader that it goes to.
     open: Option<(Leader, Connection)>,
 }
 
-impl Line {
-    pub(crate) fn new(controllers: &Arc<Controllers>) -> Line {
-        Line { controllers: Arc::clone(controllers), open: None }
+impl ControllerChannel {
+    pub(crate) fn new(controllers: &Arc<Controllers>) -> ControllerChannel {
+        ControllerChannel { controllers: Arc::clone(controllers), open: None }
     }
 
     /// Sends a request until the active controller has answered it. If the connection is lost, a controller may get it twice, as from
@@ -194,9 +195,9 @@ impl Line {
             // A controller that is elected again is there, and answers.
             let is_replaced =
                 move || controllers.leader().is_some_and(|now| now.address != address);
-            let Controllers { way, end, .. } = &*self.controllers;
-            let connection = Connection::open_unless(&leader.address, way, end, is_replaced)?;
-            *self.controllers.abilities.lock() = Arc::new(connection.abilities.clone());
+            let Controllers { security, end, .. } = &*self.controllers;
+            let connection = Connection::open_unless(&leader.address, security, end, is_replaced)?;
+            *self.controllers.api_versions.lock() = Arc::new(connection.api_versions.clone());
             self.open = Some((leader.clone(), connection));
         }
         match &mut self.open {

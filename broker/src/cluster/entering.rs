@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::couriers::{Errand, Peer};
+use super::sender::{BrokerClient, QueuedRequest};
 use crate::collections::HashMap;
 use crate::runtime;
 use loglane_protocol::ResponseError as Code;
@@ -35,7 +35,7 @@ pub(crate) struct Question {
     pub(crate) since: Instant,
 }
 
-impl Errand for Question {
+impl QueuedRequest for Question {
     const NAME: &str = "enter";
     type Key = TransactionalId;
 
@@ -43,7 +43,10 @@ impl Errand for Question {
         self.id.clone()
     }
 
-    fn carry(to: &mut Peer, mut asked: BTreeMap<TransactionalId, Question>) -> Vec<Question> {
+    fn send_batch(
+        to: &mut BrokerClient,
+        mut asked: BTreeMap<TransactionalId, Question>,
+    ) -> Vec<Question> {
         let transactions = asked.values().map(transaction).collect();
         let request = AddPartitionsToTxnRequest::default().with_transactions(transactions);
         let response = to.call(&request).unwrap_or_default();
@@ -120,7 +123,7 @@ pub(super) fn answers_of(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::couriers::take_due;
+    use crate::cluster::sender::take_due;
     use loglane_protocol::StrBytes;
     use loglane_protocol::messages::add_partitions_to_txn_response::{
         AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,

@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::connection::{read, written};
-use super::controllers::{Controllers, FromController, Line};
+use super::connection::{encode_request, read};
+use super::controllers::{ControllerChannel, Controllers, FromController};
 use crate::net::Responder;
 use crate::runtime::{self, JoinHandle};
 use crate::security::Principal;
@@ -18,15 +18,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A request waits this long for a controller that answers, as with Kafka.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Kafka's type of a principal that is a user.
 const USER: StrBytes = StrBytes::from_static_str("User");
 
 /// What becomes of a request: the response with its header, or why there is none.
-type Then = Box<dyn FnOnce(Result<Bytes, Code>) + Send>;
+type Callback = Box<dyn FnOnce(Result<Bytes, Code>) + Send>;
 
 /// Sends a request, and waits for the answer until the given time.
-type Job = Box<dyn FnOnce(&mut Line, Instant) + Send>;
+type Job = Box<dyn FnOnce(&mut ControllerChannel, Instant) + Send>;
 
 /// Takes requests for the controller. They go out one after the other, so that a controller sees them in this order.
 pub(crate) struct Forwarder {
@@ -56,12 +56,12 @@ impl Forwarder {
         answer: Responder,
         refuse: impl FnOnce(Responder, Code) + Send + 'static,
     ) {
-        let then = move |response: Result<Bytes, Code>| match response {
+        let callback = move |response: Result<Bytes, Code>| match response {
             // It has the number of the client's request in its header.
             Ok(response) => answer.send_bare(&response),
             Err(code) => refuse(answer, code),
         };
-        self.send(request, client, host, Box::new(then));
+        self.send(request, client, host, Box::new(callback));
     }
 
     /// Sends a request of the broker itself, for a client.
@@ -71,25 +71,25 @@ impl Forwarder {
         version: i16,
         client: &Principal,
         host: &str,
-        then: impl FnOnce(Result<R::Response, Code>) + Send + 'static,
+        callback: impl FnOnce(Result<R::Response, Code>) + Send + 'static,
     ) {
-        let bytes = match written(request, version, 0) {
+        let bytes = match encode_request(request, version, 0) {
             Ok(bytes) => bytes.freeze(),
             Err(error) => {
                 tracing::error!(%error, api = R::KEY, version, "cannot encode a request");
-                return then(Err(Code::UnknownServerError));
+                return callback(Err(Code::UnknownServerError));
             }
         };
-        let then = move |response: Result<Bytes, Code>| {
-            then(response.and_then(|response| {
+        let callback = move |response: Result<Bytes, Code>| {
+            callback(response.and_then(|response| {
                 let response = read::<R>(response, version);
                 response.map(|(_, response)| response).map_err(|_| Code::UnknownServerError)
             }));
         };
-        self.send(bytes, client, host, Box::new(then));
+        self.send(bytes, client, host, Box::new(callback));
     }
 
-    fn send(&self, request: Bytes, client: &Principal, host: &str, then: Then) {
+    fn send(&self, request: Bytes, client: &Principal, host: &str, callback: Callback) {
         let envelope = EnvelopeRequest::default()
             .with_request_data(request)
             .with_request_principal(Some(principal(client)))
@@ -106,7 +106,7 @@ impl Forwarder {
                 }
                 Err(why) => Err(unanswered(&why)),
             };
-            then(response);
+            callback(response);
         }));
     }
 
@@ -114,23 +114,23 @@ impl Forwarder {
     pub(crate) fn ask_as_broker<R: Request<Response: FromController>>(
         &self,
         request: R,
-        then: impl FnOnce(Result<R::Response, Code>) + Send + 'static,
+        callback: impl FnOnce(Result<R::Response, Code>) + Send + 'static,
     ) {
         self.queue(Box::new(move |line, until| {
-            then(line.call(&request, until).map_err(|why| unanswered(&why)));
+            callback(line.call(&request, until).map_err(|why| unanswered(&why)));
         }));
     }
 
     fn queue(&self, job: Job) {
         // After the end the request is dropped, and its connection ends.
-        let _ = self.queue.send((runtime::now() + PATIENCE, job));
+        let _ = self.queue.send((runtime::now() + REQUEST_TIMEOUT, job));
     }
 }
 
 /// Ends when the member does.
 fn run(controllers: &Arc<Controllers>, requests: &Receiver<(Instant, Job)>) {
     const LOOK_EVERY: Duration = Duration::from_millis(100);
-    let mut line = Line::new(controllers);
+    let mut line = ControllerChannel::new(controllers);
     while !controllers.end.is_set() {
         if let Ok((until, job)) = requests.recv_timeout(LOOK_EVERY) {
             job(&mut line, until);

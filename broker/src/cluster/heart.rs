@@ -6,7 +6,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::controllers::Line;
+use super::controllers::ControllerChannel;
 use super::log::Applied;
 use super::{End, Fault, Node};
 use crate::runtime;
@@ -98,7 +98,7 @@ impl Heart {
 /// Sends the heartbeats of a registered broker.
 pub(super) struct Beats {
     pub(super) heart: Arc<Heart>,
-    pub(super) line: Line,
+    pub(super) line: ControllerChannel,
     pub(super) node: Arc<Node>,
     pub(super) broker_epoch: i64,
     pub(super) applied: Applied,

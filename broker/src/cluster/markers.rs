@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::couriers::{Errand, Peer};
 use super::entering::{Then, answers_of, by_topic};
+use super::sender::{BrokerClient, QueuedRequest};
 use crate::collections::HashMap;
 use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::messages::write_txn_markers_request::{
@@ -19,7 +19,7 @@ pub(crate) struct Marking {
     pub(crate) then: Then,
 }
 
-impl Errand for Marking {
+impl QueuedRequest for Marking {
     const NAME: &str = "mark";
     type Key = i64;
 
@@ -27,7 +27,7 @@ impl Errand for Marking {
         self.marker.producer_id
     }
 
-    fn carry(to: &mut Peer, all: BTreeMap<i64, Marking>) -> Vec<Marking> {
+    fn send_batch(to: &mut BrokerClient, all: BTreeMap<i64, Marking>) -> Vec<Marking> {
         let request = WriteTxnMarkersRequest::default()
             .with_markers(all.values().map(Marking::written).collect());
         let results = to.call(&request).map(|response| response.markers).unwrap_or_default();

@@ -22,7 +22,7 @@
 //! | `fetchers/` | copies what other brokers lead |
 //! | `entering.rs` | asks the coordinators of transactions whether producers may write here |
 //! | `markers.rs` | asks the leaders of partitions to end transactions |
-//! | `couriers.rs` | carries both kinds of requests to other brokers |
+//! | `sender.rs` | carries both kinds of requests to other brokers |
 //! | `catalog.rs` | tells the rest of the broker which topics there are |
 //! | `throttle.rs` | limits of replication |
 //! | `forward.rs` | requests that only the controller can answer |
@@ -34,7 +34,6 @@
 mod catalog;
 mod connection;
 mod controllers;
-mod couriers;
 mod dirs;
 mod end;
 mod entering;
@@ -51,14 +50,14 @@ mod placing;
 mod registration;
 mod replicas;
 mod running;
+mod sender;
 mod stream;
 #[cfg(test)]
 mod tests;
 mod throttle;
 mod wanted;
 
-pub(crate) use connection::{Abilities, Address, Connection, Way};
-pub(crate) use couriers::{Couriers, Errand, Peer};
+pub(crate) use connection::{Address, ClientSecurity, Connection, NodeApiVersions};
 pub(crate) use dirs::Dir;
 pub(crate) use end::End;
 pub(crate) use entering::Question;
@@ -68,6 +67,7 @@ pub(crate) use markers::Marking;
 pub(crate) use node::Node;
 pub(crate) use registration::FEATURES;
 pub(crate) use replicas::{AtDamage, Entrant, LogEnd, Replica, Replicas};
+pub(crate) use sender::{BrokerClient, InterBrokerSender, QueuedRequest};
 pub(crate) use wanted::{creation, log_creation};
 
 use crate::Options;
@@ -78,8 +78,7 @@ use crate::runtime;
 use crate::security::Outgoing;
 use crate::threads::Threads;
 use crate::topics::Topics;
-use controllers::{Controllers, Line};
-use couriers::Lone;
+use controllers::{ControllerChannel, Controllers};
 use fetchers::{Fetchers, Replication};
 use forward::Forwarder;
 use heart::{Beats, Wish};
@@ -90,6 +89,7 @@ use loglane::Uuid;
 use loglane_protocol::Request;
 use loglane_protocol::messages::TopicName;
 use running::Running;
+use sender::Unbatched;
 use std::sync::Arc;
 use std::time::Duration;
 use throttle::Throttle;
@@ -113,13 +113,13 @@ pub(crate) struct Member {
     /// The partitions that this broker has.
     pub(crate) replicas: Arc<Replicas>,
     /// Asks whether producers may write records of a transaction.
-    pub(crate) entering: Couriers<Question>,
+    pub(crate) entering: InterBrokerSender<Question>,
     /// Ends transactions at the leaders of their partitions.
-    pub(crate) marking: Couriers<Marking>,
+    pub(crate) marking: InterBrokerSender<Marking>,
     /// Asks the controller for leaders, which must not wait for the requests of clients.
     of_leaders: Arc<Forwarder>,
     /// Carries the requests that are too rare to be gathered.
-    lone: Couriers<Lone>,
+    lone: InterBrokerSender<Unbatched>,
     /// Asks the controller what only it can answer.
     pub(crate) forwarder: Forwarder,
     fetchers: Arc<Fetchers>,
@@ -148,15 +148,15 @@ impl Member {
         let end = End::new(options.gives_up.clone());
         let last_run = LastRun::recover(&dirs, &node, &end)?;
         let known = membership.controllers.clone();
-        let controllers = Arc::new(Controllers::new(known, way(&membership.outgoing)?, &end));
-        let to_brokers = way(&membership.to_brokers)?;
+        let controllers = Arc::new(Controllers::new(known, security(&membership.outgoing)?, &end));
+        let to_brokers = security(&membership.to_brokers)?;
         // If the start fails, the drop ends its threads.
         let running = Running::new(threads, &end);
         let (image, follower) = image::new(told);
         let applied = Applied::new();
         let log = Log::new(&node, &controllers, follower, &applied);
         running.start("loglane-metadata", move || log.run())?;
-        let mut line = Line::new(&controllers);
+        let mut line = ControllerChannel::new(&controllers);
         let request = registration::request(&node, membership, endpoints)
             .with_previous_broker_epoch(last_run.broker_epoch.unwrap_or(-1))
             .with_log_dirs(dirs.iter().map(|dir| dir.id).collect());
@@ -190,7 +190,7 @@ impl Member {
             broker_epoch,
             image: Arc::clone(&image),
             listener: membership.broker_listener.clone(),
-            way: to_brokers,
+            security: to_brokers,
             throttle: Throttle::of_follower(node.id),
             end,
         });
@@ -204,10 +204,10 @@ impl Member {
             node,
             wanted: Wanted::default(),
             replicas,
-            entering: Couriers::new(&replication, threads),
-            marking: Couriers::new(&replication, threads),
+            entering: InterBrokerSender::new(&replication, threads),
+            marking: InterBrokerSender::new(&replication, threads),
             of_leaders: Arc::new(of_leaders),
-            lone: Couriers::new(&replication, threads),
+            lone: InterBrokerSender::new(&replication, threads),
             fetchers,
             last_run,
             image,
@@ -288,7 +288,7 @@ impl Member {
     }
 
     /// Makes couriers for a further kind of requests to other brokers. The caller ends them after the member.
-    pub(crate) fn couriers<E: Errand>(&self) -> Couriers<E> {
+    pub(crate) fn couriers<E: QueuedRequest>(&self) -> InterBrokerSender<E> {
         self.lone.like()
     }
 
@@ -302,9 +302,10 @@ impl Member {
     ) {
         let image = self.image();
         match image.topics.by_id(topic).and_then(|topic| image.leader_of(topic, number)) {
-            Some(leader) => self
-                .lone
-                .send(leader, Lone((*topic, number), Box::new(move |to| then(to.call(&request))))),
+            Some(leader) => self.lone.send(
+                leader,
+                Unbatched((*topic, number), Box::new(move |to| then(to.call(&request)))),
+            ),
             None => then(None),
         }
     }
@@ -315,13 +316,13 @@ impl Member {
     }
 
     /// What the active controller has told of itself.
-    pub(crate) fn controller(&self) -> Arc<Abilities> {
-        self.controllers.abilities()
+    pub(crate) fn controller(&self) -> Arc<NodeApiVersions> {
+        self.controllers.api_versions()
     }
 }
 
-fn way(outgoing: &Outgoing) -> Result<Way, Error> {
-    Ok(Way { tls: outgoing.tls()?, login: outgoing.login.clone() })
+fn security(outgoing: &Outgoing) -> Result<ClientSecurity, Error> {
+    Ok(ClientSecurity { tls: outgoing.tls()?, login: outgoing.login.clone() })
 }
 
 impl Drop for Member {

@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::connection::Abilities;
-use super::controllers::{Controllers, FromController, Line};
+use super::connection::NodeApiVersions;
+use super::controllers::{ControllerChannel, Controllers, FromController};
 use super::{LOOK, Node};
 use crate::configs::Membership;
 use crate::endpoint::Endpoint;
@@ -44,7 +44,7 @@ impl FromController for ApiVersionsResponse {
 
 /// Registers, and gives the epoch of the broker. While the controllers wait for heartbeats of the last start, this waits too.
 pub(super) fn register(
-    line: &mut Line,
+    line: &mut ControllerChannel,
     controllers: &Controllers,
     node: &Node,
     membership: &Membership,
@@ -64,7 +64,7 @@ pub(super) fn register(
             return Err(Error::cluster(why, LATER));
         }
         let response = line.call(request, until).map_err(unanswered)?;
-        let abilities = controllers.abilities();
+        let api_versions = controllers.api_versions();
         let code = response.error_code;
         if code == 0 {
             let (id, epoch) = (node.id, response.broker_epoch);
@@ -78,7 +78,7 @@ pub(super) fn register(
             );
             return Ok(epoch);
         }
-        if let Some(refusal) = refusal(code, node, &abilities, controllers) {
+        if let Some(refusal) = refusal(code, node, &api_versions, controllers) {
             return Err(refusal);
         }
         let is_duplicate = code == Code::DuplicateBrokerRegistration.code();
@@ -154,11 +154,11 @@ pub(super) fn request(
 fn refusal(
     code: i16,
     node: &Node,
-    abilities: &Abilities,
+    api_versions: &NodeApiVersions,
     controllers: &Controllers,
 ) -> Option<Error> {
     let refusal = if code == Code::UnsupportedVersion.code() {
-        unsupported(abilities, controllers.leader().map(|leader| leader.address).as_ref())
+        unsupported(api_versions, controllers.leader().map(|leader| leader.address).as_ref())
     } else if code == Code::InconsistentClusterId.code() {
         let why = format!("the controllers are not those of the cluster {}", node.cluster);
         Error::cluster(
@@ -178,9 +178,9 @@ fn refusal(
 }
 
 /// Names the features that the cluster has and this broker has not, and the command that switches them off.
-fn unsupported(abilities: &Abilities, controller: Option<&(String, u16)>) -> Error {
+fn unsupported(api_versions: &NodeApiVersions, controller: Option<&(String, u16)>) -> Error {
     let (mut levels, mut off) = (Vec::new(), String::new());
-    for (name, level) in abilities.features.iter().filter(|(_, level)| **level != 0) {
+    for (name, level) in api_versions.features.iter().filter(|(_, level)| **level != 0) {
         let known = FEATURES.iter().find(|(known, ..)| known == name);
         let (min, max) = known.map_or((0, 0), |(_, min, max)| (*min, *max));
         if !(min..=max).contains(level) {
@@ -214,8 +214,9 @@ mod tests {
             ("tomorrow.version", 1),
         ];
         let features = features.map(|(name, level)| (name.to_owned(), level)).into();
-        let abilities = Abilities { features, ..Abilities::default() };
-        let Error::Cluster { why, help } = unsupported(&abilities, Some(&("c".to_owned(), 9093)))
+        let api_versions = NodeApiVersions { features, ..NodeApiVersions::default() };
+        let Error::Cluster { why, help } =
+            unsupported(&api_versions, Some(&("c".to_owned(), 9093)))
         else {
             panic!("another error");
         };

@@ -19,37 +19,37 @@ impl Stream {
         mut socket: Box<dyn Socket>,
         host: &str,
         tls: Option<&Arc<ClientConfig>>,
-        patience: Interrupt<'_>,
+        interrupt: Interrupt<'_>,
     ) -> io::Result<Stream> {
         let Some(config) = tls else { return Ok(Stream::Plain(socket)) };
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let mut session =
             ClientConnection::new(Arc::clone(config), name).map_err(io::Error::other)?;
         while session.is_handshaking() {
-            patiently(patience, || session.complete_io(&mut socket))?;
+            retry_until_ready(interrupt, || session.complete_io(&mut socket))?;
         }
         Ok(Stream::Tls(Box::new(StreamOwned::new(session, socket))))
     }
 
     /// Sends all of it.
-    pub(super) fn send(&mut self, mut bytes: &[u8], patience: Interrupt<'_>) -> io::Result<()> {
+    pub(super) fn send(&mut self, mut bytes: &[u8], interrupt: Interrupt<'_>) -> io::Result<()> {
         let stream: &mut dyn Write = match self {
             Stream::Plain(socket) => socket,
             Stream::Tls(tls) => tls,
         };
         while !bytes.is_empty() {
-            let sent = patiently(patience, || stream.write(bytes))?;
+            let sent = retry_until_ready(interrupt, || stream.write(bytes))?;
             bytes = bytes.get(sent..).unwrap_or_default();
             if !bytes.is_empty() {
-                patience()?;
+                interrupt()?;
             }
         }
-        patiently(patience, || stream.flush())
+        retry_until_ready(interrupt, || stream.flush())
     }
 
     /// Waits for at least one byte. Returns 0 if the node has closed the connection.
-    pub(super) fn read(&mut self, into: &mut [u8], patience: Interrupt<'_>) -> io::Result<usize> {
-        patiently(patience, || match self {
+    pub(super) fn read(&mut self, into: &mut [u8], interrupt: Interrupt<'_>) -> io::Result<usize> {
+        retry_until_ready(interrupt, || match self {
             Stream::Plain(socket) => socket.read(into),
             Stream::Tls(tls) => tls.read(into),
         })
@@ -57,11 +57,14 @@ impl Stream {
 }
 
 /// Repeats a call while the socket is not ready for it.
-fn patiently<T>(patience: Interrupt<'_>, mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+fn retry_until_ready<T>(
+    interrupt: Interrupt<'_>,
+    mut call: impl FnMut() -> io::Result<T>,
+) -> io::Result<T> {
     let pauses = [ErrorKind::WouldBlock, ErrorKind::TimedOut, ErrorKind::Interrupted];
     loop {
         match call() {
-            Err(error) if pauses.contains(&error.kind()) => patience()?,
+            Err(error) if pauses.contains(&error.kind()) => interrupt()?,
             result => return result,
         }
     }

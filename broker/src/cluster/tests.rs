@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::connection::{Address, Connection, Way};
-use super::controllers::{Controllers, Leader, Line};
+use super::connection::{Address, ClientSecurity, Connection};
+use super::controllers::{ControllerChannel, Controllers, Leader};
 use super::forward::Forwarder;
 use super::heart::{Beats, Heart, Wish};
 use super::log::{Applied, Log};
@@ -45,11 +45,11 @@ type Script = dyn Fn(Asked) -> BytesMut + Send + Sync;
 
 /// A controller that lasts as long as the process.
 pub(super) fn controller(script: impl Fn(Asked) -> BytesMut + Send + Sync + 'static) -> Address {
-    controller_with(abilities, script)
+    controller_with(api_versions, script)
 }
 
 fn controller_with(
-    abilities: fn() -> ApiVersionsResponse,
+    api_versions: fn() -> ApiVersionsResponse,
     script: impl Fn(Asked) -> BytesMut + Send + Sync + 'static,
 ) -> Address {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -59,7 +59,7 @@ fn controller_with(
         for socket in listener.incoming() {
             let script = Arc::clone(&script);
             // It ends with the connection.
-            std::thread::spawn(move || serve(&mut socket.unwrap(), abilities, &*script));
+            std::thread::spawn(move || serve(&mut socket.unwrap(), api_versions, &*script));
         }
     });
     ("127.0.0.1".to_owned(), port)
@@ -67,7 +67,7 @@ fn controller_with(
 
 fn serve(
     socket: &mut TcpStream,
-    abilities: fn() -> ApiVersionsResponse,
+    api_versions: fn() -> ApiVersionsResponse,
     script: &Script,
 ) -> Option<()> {
     loop {
@@ -80,7 +80,7 @@ fn serve(
         let version = (&request[2..]).get_i16();
         let header = RequestHeader::decode(&mut request, key.request_header_version(version));
         let body = match key {
-            ApiKey::ApiVersions => written(&abilities(), version),
+            ApiKey::ApiVersions => written(&api_versions(), version),
             _ => script((key, version, request)),
         };
         // All but the first have a header of version 1.
@@ -101,7 +101,7 @@ pub(super) fn written<M: Message>(message: &M, version: i16) -> BytesMut {
     bytes
 }
 
-fn abilities() -> ApiVersionsResponse {
+fn api_versions() -> ApiVersionsResponse {
     let apis = [
         (ApiKey::Fetch, 18),
         (ApiKey::ApiVersions, 4),
@@ -125,7 +125,8 @@ pub(super) fn node() -> Arc<Node> {
 
 /// Controllers of which one is known to lead.
 fn led_by(address: &Address) -> Arc<Controllers> {
-    let controllers = Controllers::new(vec![address.clone()], Way::default(), &End::default());
+    let controllers =
+        Controllers::new(vec![address.clone()], ClientSecurity::default(), &End::default());
     controllers.learn(Leader { id: 100, epoch: 1, address: address.clone() });
     Arc::new(controllers)
 }
@@ -245,7 +246,8 @@ fn follow(answers: Vec<FetchResponse>) -> (Receiver<String>, Arc<Controllers>) {
         written(&answer, version)
     });
     let other = controller(move |(_, version, _)| written(&names(7, 5, &leader), version));
-    let controllers = Arc::new(Controllers::new(vec![other], Way::default(), &End::default()));
+    let controllers =
+        Arc::new(Controllers::new(vec![other], ClientSecurity::default(), &End::default()));
     let log = Log::new(&node(), &controllers, Notes(notes.clone()), &Applied::new());
     std::thread::spawn(move || {
         if let Err(Fault(why)) = log.run() {
@@ -353,7 +355,7 @@ fn a_request_leaves_a_silent_controller_when_another_one_leads() {
     let active =
         controller(|(_, version, _)| written(&BrokerHeartbeatResponse::default(), version));
     let controllers = led_by(&mute);
-    let mut line = Line::new(&controllers);
+    let mut line = ControllerChannel::new(&controllers);
     let (answer, answered) = channel();
     std::thread::spawn(move || {
         let response = line.call(&BrokerHeartbeatRequest::default(), Instant::now() + 2 * LONG);
@@ -367,7 +369,8 @@ fn a_request_leaves_a_silent_controller_when_another_one_leads() {
 #[test]
 fn the_opening_of_a_connection_ends_when_nobody_needs_it() {
     let (_listener, address) = silent();
-    let opened = Connection::open_unless(&address, &Way::default(), &End::default(), || true);
+    let opened =
+        Connection::open_unless(&address, &ClientSecurity::default(), &End::default(), || true);
     assert_eq!(opened.err().map(|why| why.kind()), Some(std::io::ErrorKind::ConnectionAborted));
 }
 
@@ -387,7 +390,7 @@ fn the_search_for_the_active_controller_does_not_wait_for_silent_ones() {
         written(&answer, version)
     });
     let known = vec![old_address.clone(), other_address, voter];
-    let controllers = Arc::new(Controllers::new(known, Way::default(), &End::default()));
+    let controllers = Arc::new(Controllers::new(known, ClientSecurity::default(), &End::default()));
     controllers.learn(Leader { id: 100, epoch: 1, address: old_address });
     let log = Log::new(&node(), &controllers, Notes(channel().0), &Applied::new());
     let thread = std::thread::spawn(|| log.run());
@@ -405,7 +408,8 @@ fn controllers_of_another_cluster_end_the_broker() {
         let code = Code::InconsistentClusterId.code();
         written(&FetchResponse::default().with_error_code(code), version)
     });
-    let controllers = Arc::new(Controllers::new(vec![foreign], Way::default(), &End::default()));
+    let controllers =
+        Arc::new(Controllers::new(vec![foreign], ClientSecurity::default(), &End::default()));
     let log = Log::new(&node(), &controllers, Notes(channel().0), &Applied::new());
     assert!(log.run().unwrap_err().0.contains("not those of the cluster c"));
 }
@@ -421,7 +425,13 @@ fn registered(answers: &[Code]) -> Result<i64, Error> {
     }));
     let membership =
         Membership { registration_timeout: Duration::from_secs(1), ..Membership::default() };
-    register(&mut Line::new(&controllers), &controllers, &node(), &membership, &Default::default())
+    register(
+        &mut ControllerChannel::new(&controllers),
+        &controllers,
+        &node(),
+        &membership,
+        &Default::default(),
+    )
 }
 
 #[test]
@@ -440,17 +450,17 @@ fn a_registration_waits_for_the_end_of_the_last_one_and_says_why_it_is_refused()
 #[test]
 fn a_controller_that_is_too_old_gets_no_registration() {
     let old = || {
-        let mut abilities = abilities();
-        let mut apis = abilities.api_keys.iter_mut();
+        let mut api_versions = api_versions();
+        let mut apis = api_versions.api_keys.iter_mut();
         apis.find(|api| api.api_key == ApiKey::BrokerHeartbeat as i16).unwrap().max_version = 1;
-        abilities
+        api_versions
     };
     let (tell, asked) = channel();
     let controllers = led_by(&controller_with(old, move |(key, version, _)| {
         tell.send(key).unwrap();
         written(&BrokerRegistrationResponse::default(), version)
     }));
-    let (line, membership) = (&mut Line::new(&controllers), Membership::default());
+    let (line, membership) = (&mut ControllerChannel::new(&controllers), Membership::default());
     let refused = register(line, &controllers, &node(), &membership, &Default::default());
     assert!(refused.unwrap_err().to_string().contains("4.3 or later"));
     assert_eq!(asked.try_recv().ok(), None);
@@ -467,7 +477,7 @@ fn beats(answer: impl Fn(bool) -> BrokerHeartbeatResponse + Send + Sync + 'stati
     }));
     Beats {
         heart: Arc::new(Heart::new()),
-        line: Line::new(&controllers),
+        line: ControllerChannel::new(&controllers),
         node: node(),
         broker_epoch: 42,
         applied: Applied::new(),
@@ -505,7 +515,8 @@ fn a_broker_whose_id_another_one_has_taken_stops() {
 #[test]
 fn a_controller_without_an_api_is_not_asked() {
     let address = controller(|_| unreachable!("it was asked"));
-    let mut connection = Connection::open(&address, &Way::default(), &End::default()).unwrap();
+    let mut connection =
+        Connection::open(&address, &ClientSecurity::default(), &End::default()).unwrap();
     let refused = connection.call(&DeleteTopicsRequest::default(), LONG).unwrap_err();
     assert_eq!(refused.kind(), std::io::ErrorKind::Unsupported);
 }

@@ -6,7 +6,7 @@ use super::Shares;
 use super::coordinator::ShareCoordinatorShard;
 use super::state::{PersisterApi, SharePartitionKey, ShareState};
 use super::wire::{Callback, PersisterRequest};
-use crate::cluster::Couriers;
+use crate::cluster::InterBrokerSender;
 use crate::context::Context;
 use crate::coordinator::{
     CoordinatorPartition, InternalTopic, coordinator_of, find_partition, load_all,
@@ -25,7 +25,7 @@ const ATTEMPTS_MAX: u32 = 75;
 pub(crate) struct Persister {
     pub(super) context: Arc<Context>,
     topic: InternalTopic<ShareCoordinatorShard>,
-    couriers: Option<Couriers<PersisterRequest>>,
+    couriers: Option<InterBrokerSender<PersisterRequest>>,
     shares: Weak<Shares>,
 }
 
@@ -52,7 +52,7 @@ impl Persister {
 
     /// Fails the orders that wait, since the broker stops.
     pub(crate) fn stop(&self) {
-        self.couriers.iter().for_each(Couriers::end);
+        self.couriers.iter().for_each(InterBrokerSender::end);
         self.topic.partitions(&self.context, &()).iter().for_each(CoordinatorPartition::stop);
     }
 

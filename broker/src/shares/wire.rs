@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::state::{PersisterApi, SharePartitionKey, ShareState, StateBatch, state_batches};
-use crate::cluster::{Errand, Peer};
+use crate::cluster::{BrokerClient, QueuedRequest};
 use crate::collections::HashMap;
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
@@ -126,7 +126,7 @@ call! {
     delete_share_group_state_response::DeleteStateResult {}
 }
 
-impl Errand for PersisterRequest {
+impl QueuedRequest for PersisterRequest {
     const NAME: &str = "share";
     type Key = SharePartitionKey;
 
@@ -134,8 +134,8 @@ impl Errand for PersisterRequest {
         self.key.clone()
     }
 
-    fn carry(
-        to: &mut Peer,
+    fn send_batch(
+        to: &mut BrokerClient,
         all: BTreeMap<SharePartitionKey, PersisterRequest>,
     ) -> Vec<PersisterRequest> {
         let mut requests: BTreeMap<(StrBytes, PersisterApi), Vec<PersisterRequest>> =
@@ -157,7 +157,7 @@ impl Errand for PersisterRequest {
     }
 }
 
-fn send<C: PersisterCall>(to: &mut Peer, group: StrBytes, queued: Vec<PersisterRequest>) {
+fn send<C: PersisterCall>(to: &mut BrokerClient, group: StrBytes, queued: Vec<PersisterRequest>) {
     let mut answers = to.call(&C::of(group, &queued)).map(C::answers).unwrap_or_default();
     for PersisterRequest { key, callback, .. } in queued {
         callback(

@@ -6,7 +6,7 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods, reason = "this client is no part of a broker")]
 
-use crate::cluster::{Address, Connection, End, Way};
+use crate::cluster::{Address, ClientSecurity, Connection, End};
 use crate::shares::{ACCEPT, RELEASE, RENEW};
 use bytes::Bytes;
 use loglane::{Uuid, topic_id_text};
@@ -152,7 +152,7 @@ impl Worker {
         Ok(match self.connections.entry(to.clone()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
-                new.insert((Connection::open(to, &Way::default(), &End::default())?, 0))
+                new.insert((Connection::open(to, &ClientSecurity::default(), &End::default())?, 0))
             }
         })
     }

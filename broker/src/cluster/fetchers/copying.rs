@@ -29,7 +29,7 @@ pub(super) fn start(
     data: &PartitionData,
 ) -> Result<Option<Pending<AppendInfo>>> {
     if data.diverging_epoch.epoch >= 0 {
-        return cut(log, &data.diverging_epoch).map(|()| None);
+        return truncate_diverging(log, &data.diverging_epoch).map(|()| None);
     }
     let records = usable(&data.records.clone().unwrap_or_default(), epoch);
     let Ok(first) = BatchHeader::read(&records) else { return Ok(None) };
@@ -105,14 +105,14 @@ fn usable(records: &Bytes, epoch: i32) -> Bytes {
 
 /// Cuts off what the leader does not have. In its log the epoch ends at this offset, and this log has no later epoch in common with it. The
 /// high watermark says nothing about that, since it lags: records above it may be acknowledged.
-fn cut(log: &Partition, leader: &EpochEndOffset) -> Result<()> {
+fn truncate_diverging(log: &Partition, leader: &EpochEndOffset) -> Result<()> {
     let own = log.end_offset_for_epoch(LeaderEpoch(leader.epoch));
     let to = own.map_or(leader.end_offset, |(_, own)| own.0.min(leader.end_offset));
-    cut_to(log, Offset(to))
+    truncate_to(log, Offset(to))
 }
 
 /// Cuts the log at an offset, which may lie before its start.
-pub(super) fn cut_to(log: &Partition, to: Offset) -> Result<()> {
+pub(super) fn truncate_to(log: &Partition, to: Offset) -> Result<()> {
     let (partition, end) = (log.name(), log.log_end_offset());
     let to = to.min(end);
     if to < log.high_watermark() {
@@ -209,7 +209,7 @@ mod tests {
     fn a_log_can_start_within_a_batch_of_the_leader() {
         let dir = tempfile::tempdir().unwrap();
         let (_engine, log) = log(&dir, &[(0, 1, 3)]);
-        cut_to(&log, Offset(0)).unwrap();
+        truncate_to(&log, Offset(0)).unwrap();
         log.reset(Offset(12)).unwrap();
         take(&log, 1, &answer(batch(10, 1, 5), 15, 12)).unwrap();
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (Offset(12), Offset(15)));

@@ -29,9 +29,9 @@ const WAIT_MS: i32 = 500;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const BYTES_MAX: i32 = 10 << 20;
 /// A leader that has not answered after this time is connected anew.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// What keeps a leader from being followed is told this often.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A replica that gets no records is logged after this time, which brokers may need to agree on the metadata, and then this often.
 const STALL_TIME: Duration = Duration::from_secs(5);
@@ -41,32 +41,32 @@ const STALL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-type Place = (Uuid, i32);
+type TopicIdPartition = (Uuid, i32);
 
 pub(super) struct Fetcher {
     leader: BrokerId,
-    state: Mutex<State>,
+    state: Mutex<FetcherState>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct State {
-    wanted: HashMap<Place, Wanted>,
+struct FetcherState {
+    partitions: HashMap<TopicIdPartition, PartitionFetchState>,
     /// Rises with each answer that has records.
-    turn: u64,
-    is_over: bool,
+    round: u64,
+    is_stopped: bool,
 }
 
 /// A replica that follows this leader.
 #[derive(Clone)]
-struct Wanted {
+struct PartitionFetchState {
     replica: Arc<Replica>,
     /// Of the leader, as the metadata has it.
     epoch: i32,
     /// It lacks records that the leader has committed.
     is_behind: bool,
     /// When it last got records. Those that have waited longest are asked for first.
-    turn: u64,
+    round: u64,
     /// It is not asked for before this time, and after a further failure not for this long.
     due: Instant,
     pause: Duration,
@@ -75,8 +75,8 @@ struct Wanted {
 }
 
 /// A replica that is asked for, from this offset on.
-struct Asked {
-    wanted: Wanted,
+struct PartitionFetch {
+    follower: PartitionFetchState,
     from: Offset,
     /// Its log is damaged at that offset, and it only wants to know whether the leader has the records.
     is_probe: bool,
@@ -91,32 +91,32 @@ impl Fetcher {
 
     pub(super) fn add(&self, replica: &Arc<Replica>, epoch: i32) {
         let mut state = self.state.lock();
-        let wanted = Wanted {
+        let follower = PartitionFetchState {
             replica: Arc::clone(replica),
             epoch,
             is_behind: true,
-            turn: 0,
+            round: 0,
             due: runtime::now(),
             pause: RETRY,
             warn_at: None,
         };
-        state.wanted.insert((replica.topic_id, replica.number), wanted);
+        state.partitions.insert((replica.topic_id, replica.number), follower);
         self.changed.notify_all();
     }
 
-    pub(super) fn remove(&self, place: &Place) {
-        self.state.lock().wanted.remove(place);
+    pub(super) fn remove(&self, id: &TopicIdPartition) {
+        self.state.lock().partitions.remove(id);
     }
 
     pub(super) fn stop(&self) {
-        self.state.lock().is_over = true;
+        self.state.lock().is_stopped = true;
         self.changed.notify_all();
     }
 
     /// Runs until it is stopped.
     pub(super) fn run(&self, on: &Replication) {
         let (mut open, mut pause) = (None, RETRY);
-        let (mut fails_since, mut told) = (None, None::<Instant>);
+        let (mut fails_since, mut logged) = (None, None::<Instant>);
         while let Some(due) = self.due(on) {
             let Err(why) = self.round(on, &mut open, due) else {
                 (pause, fails_since) = (RETRY, None);
@@ -124,10 +124,10 @@ impl Fetcher {
             };
             open = None;
             let since = *fails_since.get_or_insert_with(runtime::now);
-            if runtime::since(since) > TELL_EVERY
-                && told.is_none_or(|told| runtime::since(told) > TELL_EVERY)
+            if runtime::since(since) > LOG_INTERVAL
+                && logged.is_none_or(|logged| runtime::since(logged) > LOG_INTERVAL)
             {
-                told = Some(runtime::now());
+                logged = Some(runtime::now());
                 let (broker, seconds) = (self.leader.0, runtime::since(since).as_secs());
                 let (partition, partitions) = self.example();
                 tracing::warn!(broker, %why, seconds, partition, partitions, "fetches from the leader fail; retrying");
@@ -142,29 +142,32 @@ impl Fetcher {
     /// One of the partitions that follow this leader, and their number.
     fn example(&self) -> (String, usize) {
         let state = self.state.lock();
-        let first = state.wanted.values().map(|wanted| wanted.replica.log.name()).min();
-        (first.map(ToString::to_string).unwrap_or_default(), state.wanted.len())
+        let first = state.partitions.values().map(|follower| follower.replica.log.name()).min();
+        (first.map(ToString::to_string).unwrap_or_default(), state.partitions.len())
     }
 
     /// Waits until there are replicas to ask for. `None` at the end.
-    fn due(&self, on: &Replication) -> Option<Vec<Wanted>> {
+    fn due(&self, on: &Replication) -> Option<Vec<PartitionFetchState>> {
         let mut state = self.state.lock();
-        while !state.is_over && !on.end.is_set() {
-            if state.wanted.is_empty() {
+        while !state.is_stopped && !on.end.is_set() {
+            if state.partitions.is_empty() {
                 state = self.changed.wait(state);
                 continue;
             }
             let (now, image) = (runtime::now(), on.image.load());
             let is_used_up = on.throttle.is_used_up(&image);
-            let waits = |wanted: &Wanted| {
-                let Replica { topic, number, .. } = &*wanted.replica;
-                is_used_up && wanted.is_behind && on.throttle.is_for(&image, topic, *number)
-                    || wanted.replica.fetch_mode() == FetchMode::Paused
+            let waits = |follower: &PartitionFetchState| {
+                let Replica { topic, number, .. } = &*follower.replica;
+                is_used_up && follower.is_behind && on.throttle.is_for(&image, topic, *number)
+                    || follower.replica.fetch_mode() == FetchMode::Paused
             };
-            let due = state.wanted.values().filter(|wanted| wanted.due <= now && !waits(wanted));
-            let mut due: Vec<Wanted> = due.cloned().collect();
+            let due = state
+                .partitions
+                .values()
+                .filter(|follower| follower.due <= now && !waits(follower));
+            let mut due: Vec<PartitionFetchState> = due.cloned().collect();
             if !due.is_empty() {
-                due.sort_by_key(|one| (one.turn, one.replica.topic_id, one.replica.number));
+                due.sort_by_key(|one| (one.round, one.replica.topic_id, one.replica.number));
                 return Some(due);
             }
             state = self.changed.wait_timeout(state, RETRY).0;
@@ -177,14 +180,14 @@ impl Fetcher {
         &self,
         on: &Replication,
         open: &mut Option<(Address, Connection)>,
-        due: Vec<Wanted>,
+        due: Vec<PartitionFetchState>,
     ) -> io::Result<()> {
         let connection = on.connected(self.leader, open)?;
-        let asked = self.on_disk(on, due);
-        if asked.is_empty() {
+        let fetch = self.on_disk(on, due);
+        if fetch.is_empty() {
             return Ok(());
         }
-        let response = connection.call(&request(on, asked.values()), PATIENCE)?;
+        let response = connection.call(&request(on, fetch.values()), REQUEST_TIMEOUT)?;
         if response.error_code != 0 {
             let why = format!("the broker answers with error {}", response.error_code);
             return Err(io::Error::other(why));
@@ -192,70 +195,74 @@ impl Fetcher {
         let (mut started, mut failed) = (Vec::new(), Vec::new());
         for topic in &response.responses {
             for data in &topic.partitions {
-                let Some(asked) = asked.get(&(topic.topic_id, data.partition_index)) else {
+                let Some(fetch) = fetch.get(&(topic.topic_id, data.partition_index)) else {
                     continue;
                 };
-                if asked.is_throttled {
+                if fetch.is_throttled {
                     on.throttle.use_up(data.records.as_ref().map_or(0, |records| records.len()));
                 }
                 match data.error_code {
-                    0 if asked.is_probe => self.probed(asked, data),
-                    0 => started.extend(asked.change(|log| {
-                        (asked, data, copying::start(log, asked.wanted.epoch, data))
+                    0 if fetch.is_probe => self.probed(fetch, data),
+                    0 => started.extend(fetch.change(|log| {
+                        (fetch, data, copying::start(log, fetch.follower.epoch, data))
                     })),
-                    code => failed.push((asked, code)),
+                    code => failed.push((fetch, code)),
                 }
             }
         }
-        for (asked, data, append) in started {
+        for (fetch, data, append) in started {
             match append.and_then(|append| append.map(|append| wait(on, append)).transpose()) {
-                Ok(_) => self.finish(asked, data),
-                Err(error) => self.failed(&asked.wanted, &error),
+                Ok(_) => self.finish(fetch, data),
+                Err(error) => self.failed(&fetch.follower, &error),
             }
         }
-        for (asked, code) in failed {
+        for (fetch, code) in failed {
             match code == Code::OffsetOutOfRange.code() {
-                true => self.find_place(on, connection, asked)?,
+                true => self.handle_out_of_range(on, connection, fetch)?,
                 // Most often one of both brokers has not read the metadata yet.
-                false => self.refused(asked, code),
+                false => self.refused(fetch, code),
             }
         }
         Ok(())
     }
 
     /// Makes what the replicas have durable: whoever asks from an offset on promises to keep all before it. All of them share the disk's time.
-    fn on_disk(&self, on: &Replication, due: Vec<Wanted>) -> HashMap<Place, Asked> {
+    fn on_disk(
+        &self,
+        on: &Replication,
+        due: Vec<PartitionFetchState>,
+    ) -> HashMap<TopicIdPartition, PartitionFetch> {
         let image = on.image.load();
-        let flushes = due.into_iter().map(|wanted| {
-            let log = &wanted.replica.log;
-            let (from, is_probe) = match wanted.replica.fetch_mode() {
+        let flushes = due.into_iter().map(|follower| {
+            let log = &follower.replica.log;
+            let (from, is_probe) = match follower.replica.fetch_mode() {
                 FetchMode::Probe(damage) => (damage.max(log.log_start_offset()), true),
                 FetchMode::Append | FetchMode::Paused => (log.log_end_offset(), false),
             };
             let flush = (!is_probe && log.durable_offset() < from).then(|| log.start_flush());
-            (wanted, from, is_probe, flush)
+            (follower, from, is_probe, flush)
         });
         let flushes: Vec<_> = flushes.collect();
-        let durable = flushes.into_iter().filter_map(|(wanted, from, is_probe, flush)| {
+        let durable = flushes.into_iter().filter_map(|(follower, from, is_probe, flush)| {
             if let Some(Err(error)) = flush.map(|flush| wait(on, flush?)) {
-                self.failed(&wanted, &error);
+                self.failed(&follower, &error);
                 return None;
             }
-            let Replica { topic, topic_id, number, .. } = &*wanted.replica;
-            let is_throttled = wanted.is_behind && on.throttle.is_for(&image, topic, *number);
-            Some(((*topic_id, *number), Asked { from, is_probe, is_throttled, wanted }))
+            let Replica { topic, topic_id, number, .. } = &*follower.replica;
+            let is_throttled = follower.is_behind && on.throttle.is_for(&image, topic, *number);
+            Some(((*topic_id, *number), PartitionFetch { from, is_probe, is_throttled, follower }))
         });
         durable.collect()
     }
 
     /// Notes how a replica stands when the leader's records are on disk.
-    fn finish(&self, asked: &Asked, data: &PartitionData) {
-        let Wanted { replica, epoch, .. } = &asked.wanted;
+    fn finish(&self, fetch: &PartitionFetch, data: &PartitionData) {
+        let PartitionFetchState { replica, epoch, .. } = &fetch.follower;
         let finished = replica.while_following(*epoch, |log| {
             let copied = copying::finish(log, *epoch, data)?;
             if data.diverging_epoch.epoch < 0 {
                 let has_caught_up = log.log_end_offset().0 >= data.high_watermark;
-                replica.copied(has_caught_up, copying::skips(asked.from, data));
+                replica.copied(has_caught_up, copying::skips(fetch.from, data));
             }
             Ok(copied)
         });
@@ -263,89 +270,89 @@ impl Fetcher {
             // It does not follow this leader any more.
             None => {}
             Some(Ok(Copied::Unusable)) => {
-                self.postpone(asked, &copying::why_unusable(*epoch, data))
+                self.postpone(fetch, &copying::why_unusable(*epoch, data))
             }
-            Some(Ok(copied)) => self.note(&asked.wanted, |known, turn| {
+            Some(Ok(copied)) => self.note(&fetch.follower, |known, round| {
                 (known.pause, known.warn_at) = (RETRY, None);
                 if let Copied::Some { is_behind } = copied {
-                    (known.turn, known.is_behind) = (turn, is_behind);
+                    (known.round, known.is_behind) = (round, is_behind);
                 } else {
                     known.is_behind = false;
                 }
             }),
-            Some(Err(error)) => self.failed(&asked.wanted, &error),
+            Some(Err(error)) => self.failed(&fetch.follower, &error),
         }
     }
 
     /// The leader has answered for the offset at which this replica is damaged. If its own records there are no better, the replica
     /// keeps all that it has.
-    fn probed(&self, asked: &Asked, data: &PartitionData) {
-        let Wanted { replica, epoch, .. } = &asked.wanted;
+    fn probed(&self, fetch: &PartitionFetch, data: &PartitionData) {
+        let PartitionFetchState { replica, epoch, .. } = &fetch.follower;
         let records = data.records.as_deref().unwrap_or_default();
-        let is_uncommitted = data.diverging_epoch.epoch >= 0 || data.high_watermark <= asked.from.0;
+        let is_uncommitted = data.diverging_epoch.epoch >= 0 || data.high_watermark <= fetch.from.0;
         match Batch::check(records) {
             Err(_) if records.is_empty() && !is_uncommitted => {
-                self.postpone(asked, &"the leader sends no records for the damaged offset");
+                self.postpone(fetch, &"the leader sends no records for the damaged offset");
             }
-            Err(fault) if !is_uncommitted => self.postpone(asked, &fault),
+            Err(fault) if !is_uncommitted => self.postpone(fetch, &fault),
             _ => {
                 if let Err(error) = replica.truncate_at_damage(*epoch) {
-                    self.failed(&asked.wanted, &error);
+                    self.failed(&fetch.follower, &error);
                 }
             }
         }
     }
 
     /// The leader has no record at the end of this log: this log is longer than the leader's, or the leader has deleted what would come next.
-    fn find_place(
+    fn handle_out_of_range(
         &self,
         on: &Replication,
         connection: &mut Connection,
-        asked: &Asked,
+        fetch: &PartitionFetch,
     ) -> io::Result<()> {
-        let mut list = |time| match list(on, connection, &asked.wanted, time) {
+        let mut list = |time| match list(on, connection, &fetch.follower, time) {
             Ok(Err(code)) => {
-                self.refused(asked, code);
+                self.refused(fetch, code);
                 Ok(None)
             }
             listed => listed.map(Result::ok),
         };
         let Some(end) = list(LATEST)? else { return Ok(()) };
-        let Wanted { replica, epoch, .. } = &asked.wanted;
-        let changed = if end < asked.from && asked.is_probe {
+        let PartitionFetchState { replica, epoch, .. } = &fetch.follower;
+        let changed = if end < fetch.from && fetch.is_probe {
             Some(replica.truncate_at_damage(*epoch))
-        } else if end < asked.from {
-            asked.change(|log| copying::cut_to(log, end))
+        } else if end < fetch.from {
+            fetch.change(|log| copying::truncate_to(log, end))
         } else {
             let Some(start) = list(EARLIEST)? else { return Ok(()) };
-            if start <= asked.from {
-                self.refused(asked, Code::OffsetOutOfRange.code());
+            if start <= fetch.from {
+                self.refused(fetch, Code::OffsetOutOfRange.code());
                 return Ok(());
             }
-            let (partition, from) = (replica.log.name(), asked.from.0);
+            let (partition, from) = (replica.log.name(), fetch.from.0);
             tracing::info!(%partition, from, to = start.0, "the leader has deleted what this replica lacks; moving the log start to the leader's");
-            match asked.is_probe {
+            match fetch.is_probe {
                 true => Some(replica.delete_damage(*epoch, start)),
-                false => asked.change(|log| log.reset(start).map(drop)),
+                false => fetch.change(|log| log.reset(start).map(drop)),
             }
         };
         if let Some(Err(error)) = changed {
-            self.failed(&asked.wanted, &error);
+            self.failed(&fetch.follower, &error);
         }
         Ok(())
     }
 
-    fn refused(&self, asked: &Asked, code: i16) {
+    fn refused(&self, fetch: &PartitionFetch, code: i16) {
         match Code::try_from_code(code) {
-            Some(name) => self.postpone(asked, &format_args!("the leader answers {name:?}")),
-            None => self.postpone(asked, &format_args!("the leader answers with error {code}")),
+            Some(name) => self.postpone(fetch, &format_args!("the leader answers {name:?}")),
+            None => self.postpone(fetch, &format_args!("the leader answers with error {code}")),
         }
     }
 
     /// Asks for a replica later, and says why if that goes on.
-    fn postpone(&self, asked: &Asked, why: &dyn Display) {
+    fn postpone(&self, fetch: &PartitionFetch, why: &dyn Display) {
         let (now, mut is_stalled) = (runtime::now(), false);
-        self.note(&asked.wanted, |known, _| {
+        self.note(&fetch.follower, |known, _| {
             known.due = now + known.pause;
             known.pause = later(known.pause);
             is_stalled = *known.warn_at.get_or_insert(now + STALL_TIME) <= now;
@@ -353,8 +360,8 @@ impl Fetcher {
                 known.warn_at = Some(now + STALL_LOG_INTERVAL);
             }
         });
-        let (partition, leader) = (asked.wanted.replica.log.name(), self.leader.0);
-        let offset = asked.from.0;
+        let (partition, leader) = (fetch.follower.replica.log.name(), self.leader.0);
+        let offset = fetch.from.0;
         match is_stalled {
             true => {
                 tracing::warn!(%partition, leader, offset, %why, "the follower cannot go on; retrying")
@@ -366,31 +373,35 @@ impl Fetcher {
     }
 
     /// The replica cannot go on by itself.
-    fn failed(&self, wanted: &Wanted, error: &Error) {
+    fn failed(&self, follower: &PartitionFetchState, error: &Error) {
         // The partition was deleted, or the broker stops.
         if !matches!(error, Error::Closed { .. }) {
-            let partition = wanted.replica.log.name();
+            let partition = follower.replica.log.name();
             tracing::error!(%partition, %error, "a replica cannot copy its leader's records");
         }
-        self.note(wanted, |known, _| known.due = runtime::now() + TELL_EVERY);
+        self.note(follower, |known, _| known.due = runtime::now() + LOG_INTERVAL);
     }
 
     /// Changes what is known of a replica, if it still follows in the same epoch.
-    fn note(&self, wanted: &Wanted, change: impl FnOnce(&mut Wanted, u64)) {
-        let State { wanted: all, turn, .. } = &mut *self.state.lock();
-        let known = all.get_mut(&(wanted.replica.topic_id, wanted.replica.number));
-        if let Some(known) = known.filter(|known| known.epoch == wanted.epoch) {
-            *turn += 1;
-            change(known, *turn);
+    fn note(
+        &self,
+        follower: &PartitionFetchState,
+        change: impl FnOnce(&mut PartitionFetchState, u64),
+    ) {
+        let FetcherState { partitions: all, round, .. } = &mut *self.state.lock();
+        let known = all.get_mut(&(follower.replica.topic_id, follower.replica.number));
+        if let Some(known) = known.filter(|known| known.epoch == follower.epoch) {
+            *round += 1;
+            change(known, *round);
         }
     }
 }
 
-impl Asked {
+impl PartitionFetch {
     /// Changes the log, unless the replica has had another leader since it was asked for.
     fn change<T>(&self, change: impl FnOnce(&Partition) -> T) -> Option<T> {
-        let Asked { wanted, from, .. } = self;
-        let changed = wanted.replica.while_following(wanted.epoch, |log| {
+        let PartitionFetch { follower, from, .. } = self;
+        let changed = follower.replica.while_following(follower.epoch, |log| {
             (log.log_end_offset() == *from).then(|| change(log))
         });
         changed.flatten()
@@ -410,14 +421,14 @@ fn wait<T: Send + 'static>(on: &Replication, pending: Pending<T>) -> loglane::Re
     }
 }
 
-fn request<'a>(on: &Replication, asked: impl Iterator<Item = &'a Asked>) -> FetchRequest {
-    let mut asked: Vec<&Asked> = asked.collect();
-    asked.sort_by_key(|one| {
-        let Wanted { turn, replica, .. } = &one.wanted;
-        (*turn, replica.topic_id, replica.number)
+fn request<'a>(on: &Replication, fetch: impl Iterator<Item = &'a PartitionFetch>) -> FetchRequest {
+    let mut fetch: Vec<&PartitionFetch> = fetch.collect();
+    fetch.sort_by_key(|one| {
+        let PartitionFetchState { round, replica, .. } = &one.follower;
+        (*round, replica.topic_id, replica.number)
     });
-    let partition = |one: &&Asked| {
-        let Wanted { replica, epoch, .. } = &one.wanted;
+    let partition = |one: &&PartitionFetch| {
+        let PartitionFetchState { replica, epoch, .. } = &one.follower;
         let last_epoch = match one.is_probe {
             true => replica.log.leader_epoch_at(Offset(one.from.0 - 1)),
             false => replica.log.leader_epoch(),
@@ -430,8 +441,8 @@ fn request<'a>(on: &Replication, asked: impl Iterator<Item = &'a Asked>) -> Fetc
             .with_log_start_offset(replica.log.log_start_offset().0)
             .with_partition_max_bytes(PARTITION_BYTES_MAX)
     };
-    let id = |one: &Asked| one.wanted.replica.topic_id;
-    let topics = asked.chunk_by(|a, b| id(a) == id(b)).filter_map(|of_topic| {
+    let id = |one: &PartitionFetch| one.follower.replica.topic_id;
+    let topics = fetch.chunk_by(|a, b| id(a) == id(b)).filter_map(|of_topic| {
         let partitions = of_topic.iter().map(partition).collect();
         Some(FetchTopic::default().with_topic_id(id(of_topic.first()?)).with_partitions(partitions))
     });
@@ -450,19 +461,19 @@ fn request<'a>(on: &Replication, asked: impl Iterator<Item = &'a Asked>) -> Fetc
 fn list(
     on: &Replication,
     connection: &mut Connection,
-    wanted: &Wanted,
+    follower: &PartitionFetchState,
     time: i64,
 ) -> io::Result<Result<Offset, i16>> {
-    let Replica { topic, number, .. } = &*wanted.replica;
+    let Replica { topic, number, .. } = &*follower.replica;
     let partition = ListOffsetsPartition::default()
         .with_partition_index(*number)
-        .with_current_leader_epoch(wanted.epoch)
+        .with_current_leader_epoch(follower.epoch)
         .with_timestamp(time);
     let topic =
         ListOffsetsTopic::default().with_name(topic.clone()).with_partitions(vec![partition]);
     let request =
         ListOffsetsRequest::default().with_replica_id(on.node.id.into()).with_topics(vec![topic]);
-    let response = connection.call(&request, PATIENCE)?;
+    let response = connection.call(&request, REQUEST_TIMEOUT)?;
     let mut partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
     let listed = partitions.next().ok_or(ErrorKind::InvalidData)?;
     Ok(match listed.error_code {

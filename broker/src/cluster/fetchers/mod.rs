@@ -19,7 +19,7 @@ mod fetcher;
 #[cfg(test)]
 mod tests;
 
-use super::connection::{Address, Connection, Way};
+use super::connection::{Address, ClientSecurity, Connection};
 use super::replicas::Replica;
 use super::throttle::Throttle;
 use super::{End, Node, Published};
@@ -41,7 +41,7 @@ pub(crate) struct Replication {
     pub(crate) image: Arc<Published>,
     /// The listener by which brokers reach each other, and how.
     pub(crate) listener: String,
-    pub(crate) way: Way,
+    pub(crate) security: ClientSecurity,
     pub(crate) throttle: Throttle,
     pub(crate) end: End,
 }
@@ -65,7 +65,7 @@ impl Replication {
         let known = match open.take() {
             Some(known) if known.0 == address => known,
             _ => {
-                let connection = Connection::open(&address, &self.way, &self.end)?;
+                let connection = Connection::open(&address, &self.security, &self.end)?;
                 (address, connection)
             }
         };
@@ -95,11 +95,11 @@ impl Fetchers {
 
     /// From now on a replica copies the log of this leader, and of no other one. `epoch` is that of the leader.
     pub(crate) fn follow(&self, replica: &Arc<Replica>, leader: BrokerId, epoch: i32) {
-        let place = (replica.topic_id, replica.number);
+        let id = (replica.topic_id, replica.number);
         let mut leaders = self.leaders.lock();
-        let before = leaders.of_replicas.insert(place, leader);
+        let before = leaders.of_replicas.insert(id, leader);
         if let Some(before) = before.filter(|before| *before != leader) {
-            leaders.forget(before, &place);
+            leaders.forget(before, &id);
         }
         let fetcher = match leaders.fetchers.get(&leader) {
             Some(fetcher) => Arc::clone(fetcher),
@@ -122,9 +122,9 @@ impl Fetchers {
 
     /// A replica copies no log any more.
     pub(crate) fn forget(&self, topic: &Uuid, number: i32) {
-        let (place, mut leaders) = ((*topic, number), self.leaders.lock());
-        if let Some(leader) = leaders.of_replicas.remove(&place) {
-            leaders.forget(leader, &place);
+        let (id, mut leaders) = ((*topic, number), self.leaders.lock());
+        if let Some(leader) = leaders.of_replicas.remove(&id) {
+            leaders.forget(leader, &id);
         }
     }
 
@@ -139,9 +139,9 @@ impl Fetchers {
 }
 
 impl Leaders {
-    fn forget(&self, leader: BrokerId, place: &(Uuid, i32)) {
+    fn forget(&self, leader: BrokerId, id: &(Uuid, i32)) {
         if let Some(fetcher) = self.fetchers.get(&leader) {
-            fetcher.remove(place);
+            fetcher.remove(id);
         }
     }
 }

@@ -45,14 +45,14 @@ fn leader(answers: Vec<PartitionData>, notes: Sender<String>) -> Address {
         }
         let request = FetchRequest::decode(&mut request, version).unwrap();
         assert_eq!(request.replica_state.replica_epoch, 42);
-        let asked = &request.topics[0].partitions[0];
-        assert_eq!(asked.current_leader_epoch, 0);
+        let fetch = &request.topics[0].partitions[0];
+        assert_eq!(fetch.current_leader_epoch, 0);
         let answer = answers.lock().pop_front().unwrap_or_else(|| {
             std::thread::sleep(Duration::from_millis(20));
             PartitionData::default()
         });
         // At the end the test may have gone.
-        let _ = notes.send(format!("{} {}", asked.fetch_offset, asked.last_fetched_epoch));
+        let _ = notes.send(format!("{} {}", fetch.fetch_offset, fetch.last_fetched_epoch));
         let topic = FetchableTopicResponse::default().with_topic_id(Uuid::from_u128(TOPIC));
         let topic = topic.with_partitions(vec![answer]);
         written(&FetchResponse::default().with_responses(vec![topic]), version)
@@ -81,7 +81,7 @@ fn a_replica_copies_what_its_leader_has() {
         data.with_records(Some(bytes.concat().into()))
     };
     let parted = EpochEndOffset::default().with_epoch(0).with_end_offset(1);
-    let (notes, asked): (_, Receiver<String>) = channel();
+    let (notes, fetch): (_, Receiver<String>) = channel();
     let leader = leader(
         vec![
             failed(Code::NotLeaderOrFollower),
@@ -111,7 +111,7 @@ fn a_replica_copies_what_its_leader_has() {
         broker_epoch: 42,
         image,
         listener: "IN".to_owned(),
-        way: Way::default(),
+        security: ClientSecurity::default(),
         throttle: Throttle::of_follower(3),
         end: end.clone(),
     };
@@ -127,7 +127,7 @@ fn a_replica_copies_what_its_leader_has() {
         for expected in
             ["0 -1", "0 -1", "2 0", "1 0", "list -1", "list -2", "32 -1", "33 0", "33 0"]
         {
-            assert_eq!(asked.recv_timeout(LONG).unwrap(), expected);
+            assert_eq!(fetch.recv_timeout(LONG).unwrap(), expected);
         }
         let replica = replicas.get(&Uuid::from_u128(TOPIC), 0).unwrap();
         assert_eq!(replica.log.durable_offset(), Offset(33), "it says only what it has on disk");

@@ -205,8 +205,8 @@ impl<F: Follower> Log<F> {
             Some(connection) => connection,
             None => {
                 let address = self.address.as_ref().ok_or(io::ErrorKind::NotFound)?;
-                let Controllers { way, end, .. } = &*self.controllers;
-                Connection::open(address, way, end)?
+                let Controllers { security, end, .. } = &*self.controllers;
+                Connection::open(address, security, end)?
             }
         };
         Ok(self.connection.insert(connection))

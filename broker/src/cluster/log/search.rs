@@ -108,8 +108,8 @@ impl Search {
     }
 
     fn open(&self, address: &Address) -> io::Result<Connection> {
-        let (Controllers { way, end, .. }, is_over) =
+        let (Controllers { security, end, .. }, is_over) =
             (&*self.controllers, Arc::clone(&self.is_over));
-        Connection::open_unless(address, way, end, move || is_over.load(Ordering::Relaxed))
+        Connection::open_unless(address, security, end, move || is_over.load(Ordering::Relaxed))
     }
 }

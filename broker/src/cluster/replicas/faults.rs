@@ -6,7 +6,7 @@ use super::health::Health;
 use super::standing::Standing;
 use super::*;
 use crate::Options;
-use crate::cluster::connection::{Address, Way};
+use crate::cluster::connection::{Address, ClientSecurity};
 use crate::cluster::fetchers::Replication;
 use crate::cluster::image::{self, LOST, tests as records};
 use crate::cluster::tests::{batch, controller, node, written};
@@ -165,7 +165,7 @@ impl Broker {
             broker_epoch: 42,
             image,
             listener: "IN".to_owned(),
-            way: Way::default(),
+            security: ClientSecurity::default(),
             throttle: Throttle::of_follower(3),
             end: end.clone(),
         };

@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const AGAIN: Duration = Duration::from_millis(5);
 
 /// Something that another broker is asked for.
-pub(crate) trait Errand: Sized + Send + 'static {
+pub(crate) trait QueuedRequest: Sized + Send + 'static {
     /// The threads have this word in their names.
     const NAME: &str;
     /// A response names its parts by this, so a request has at most one errand of each key.
@@ -33,13 +33,16 @@ pub(crate) trait Errand: Sized + Send + 'static {
     fn key(&self) -> Self::Key;
 
     /// Asks once, and passes the answers on. Returns the errands that have to be repeated.
-    fn carry(to: &mut Peer, errands: BTreeMap<Self::Key, Self>) -> Vec<Self>;
+    fn send_batch(to: &mut BrokerClient, errands: BTreeMap<Self::Key, Self>) -> Vec<Self>;
 }
 
 /// A request about one partition that goes out alone.
-pub(super) struct Lone(pub(super) (Uuid, i32), pub(super) Box<dyn FnOnce(&mut Peer) + Send>);
+pub(super) struct Unbatched(
+    pub(super) (Uuid, i32),
+    pub(super) Box<dyn FnOnce(&mut BrokerClient) + Send>,
+);
 
-impl Errand for Lone {
+impl QueuedRequest for Unbatched {
     const NAME: &str = "ask";
     type Key = (Uuid, i32);
 
@@ -47,13 +50,16 @@ impl Errand for Lone {
         self.0
     }
 
-    fn carry(to: &mut Peer, errands: BTreeMap<(Uuid, i32), Lone>) -> Vec<Lone> {
-        errands.into_values().for_each(|Lone(_, ask)| ask(to));
+    fn send_batch(
+        to: &mut BrokerClient,
+        errands: BTreeMap<(Uuid, i32), Unbatched>,
+    ) -> Vec<Unbatched> {
+        errands.into_values().for_each(|Unbatched(_, ask)| ask(to));
         Vec::new()
     }
 }
 
-pub(crate) struct Couriers<E> {
+pub(crate) struct InterBrokerSender<E> {
     on: Arc<Replication>,
     threads: Threads,
     all: Mutex<HashMap<BrokerId, Courier<E>>>,
@@ -64,14 +70,14 @@ struct Courier<E> {
     thread: JoinHandle,
 }
 
-impl<E: Errand> Couriers<E> {
-    pub(super) fn new(on: &Arc<Replication>, threads: &Threads) -> Couriers<E> {
-        Couriers { on: Arc::clone(on), threads: threads.clone(), all: Mutex::default() }
+impl<E: QueuedRequest> InterBrokerSender<E> {
+    pub(super) fn new(on: &Arc<Replication>, threads: &Threads) -> InterBrokerSender<E> {
+        InterBrokerSender { on: Arc::clone(on), threads: threads.clone(), all: Mutex::default() }
     }
 
     /// Makes couriers of another kind that reach brokers in the same way.
-    pub(super) fn like<F: Errand>(&self) -> Couriers<F> {
-        Couriers::new(&self.on, &self.threads)
+    pub(super) fn like<F: QueuedRequest>(&self) -> InterBrokerSender<F> {
+        InterBrokerSender::new(&self.on, &self.threads)
     }
 
     /// Asks a broker, which may be this one. After the end of the member the errand is dropped.
@@ -79,7 +85,7 @@ impl<E: Errand> Couriers<E> {
         let mut all = self.all.lock();
         if !all.contains_key(&broker) && !self.on.end.is_set() {
             let (errands, sent) = channel();
-            let peer = Peer { on: Arc::clone(&self.on), broker, connection: None };
+            let peer = BrokerClient { on: Arc::clone(&self.on), broker, connection: None };
             let name = format!("loglane-{}-{}", E::NAME, broker.0);
             match self.threads.start(&name, move || run(peer, &sent)) {
                 Ok(thread) => drop(all.insert(broker, Courier { errands, thread })),
@@ -101,7 +107,7 @@ impl<E: Errand> Couriers<E> {
     }
 }
 
-fn run<E: Errand>(mut peer: Peer, errands: &Receiver<E>) {
+fn run<E: QueuedRequest>(mut peer: BrokerClient, errands: &Receiver<E>) {
     // Each errand has the time before which it is not sent.
     let mut waiting = Vec::<(Instant, E)>::new();
     while !peer.on.end.is_set() {
@@ -116,14 +122,14 @@ fn run<E: Errand>(mut peer: Peer, errands: &Receiver<E>) {
         waiting.extend(first.into_iter().chain(errands.try_iter()).map(|errand| (now, errand)));
         let due = take_due(&mut waiting, now);
         if !due.is_empty() {
-            let again = E::carry(&mut peer, due).into_iter();
+            let again = E::send_batch(&mut peer, due).into_iter();
             waiting.extend(again.map(|errand| (runtime::now() + AGAIN, errand)));
         }
     }
 }
 
 /// Takes the errands that are due, at most one of each key.
-pub(super) fn take_due<E: Errand>(
+pub(super) fn take_due<E: QueuedRequest>(
     waiting: &mut Vec<(Instant, E)>,
     now: Instant,
 ) -> BTreeMap<E::Key, E> {
@@ -139,13 +145,13 @@ pub(super) fn take_due<E: Errand>(
 }
 
 /// Another broker, with the connection to it.
-pub(crate) struct Peer {
+pub(crate) struct BrokerClient {
     on: Arc<Replication>,
     pub(crate) broker: BrokerId,
     connection: Option<(Address, Connection)>,
 }
 
-impl Peer {
+impl BrokerClient {
     /// Sends a request that may be repeated without harm. `None` if the broker does not answer; the log has the reason.
     pub(crate) fn call<R: Request>(&mut self, request: &R) -> Option<R::Response> {
         // The broker may have closed a connection that was not used for long.
