@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 use super::End;
+use super::client::{Backoff, Client, Destination};
 use super::connection::{Address, ClientSecurity, Connection, NodeApiVersions};
 use crate::runtime;
 use crate::sync::Mutex;
@@ -22,16 +23,8 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A request that has failed is sent again after this time, and then after longer ones: a controller may refuse it for good.
-pub(super) const RETRY: Duration = Duration::from_millis(50);
-const RETRY_MAX: Duration = Duration::from_secs(1);
 /// A thread that pauses looks this often whether the reason for that is gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// The pause after the next failure.
-pub(super) fn later(pause: Duration) -> Duration {
-    (pause * 2).min(RETRY_MAX)
-}
 
 /// The controller that leads the others, as the metadata log has told.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -137,18 +130,28 @@ impl FromController for CreateTopicsResponse {
     }
 }
 
-/// The way to the active controller, for one thread.
-pub(crate) struct ControllerChannel {
-    controllers: Arc<Controllers>,
-    /// The connection, and the leader that it goes to.
-    open: Option<(Leader, Connection)>,
-}
+impl Destination for Arc<Controllers> {
+    type Node = Leader;
 
-impl ControllerChannel {
-    pub(crate) fn new(controllers: &Arc<Controllers>) -> ControllerChannel {
-        ControllerChannel { controllers: Arc::clone(controllers), open: None }
+    fn node(&self) -> io::Result<Leader> {
+        self.leader().ok_or_else(|| self.trouble())
     }
 
+    fn connect(&self, leader: &Leader) -> io::Result<Connection> {
+        let (controllers, address) = (Arc::clone(self), leader.address.clone());
+        // A controller that is elected again is there, and answers.
+        let is_replaced = move || controllers.leader().is_some_and(|now| now.address != address);
+        let connection =
+            Connection::open_unless(&leader.address, &self.security, &self.end, is_replaced)?;
+        *self.api_versions.lock() = Arc::new(connection.api_versions.clone());
+        Ok(connection)
+    }
+}
+
+/// The client of the active controller, for one thread.
+pub(crate) type ControllerChannel = Client<Arc<Controllers>>;
+
+impl ControllerChannel {
     /// Sends a request until the active controller has answered it. If the connection is lost, a controller may get it twice, as from
     /// Kafka's brokers.
     ///
@@ -159,10 +162,10 @@ impl ControllerChannel {
         request: &R,
         until: Instant,
     ) -> io::Result<R::Response> {
-        let mut pause = RETRY;
+        let mut backoff = Backoff::new();
         loop {
-            let leader = self.controllers.leader();
-            let why = match self.call_once(leader.as_ref(), request, until) {
+            let leader = self.to.leader();
+            let why = match self.send(request, until) {
                 Ok(response) if response.code() != Code::NotController.code() => {
                     return Ok(response);
                 }
@@ -170,41 +173,16 @@ impl ControllerChannel {
                 Err(error) if error.kind() == ErrorKind::Unsupported => return Err(error),
                 Err(error) => error,
             };
-            self.open = None;
-            let has_moved = || self.controllers.leader() != leader;
+            self.disconnect();
+            let has_moved = || self.to.leader() != leader;
             if has_moved() {
-                pause = RETRY;
+                backoff = Backoff::new();
             }
-            if runtime::now() + pause >= until || self.controllers.pause_unless(pause, has_moved) {
+            let pause = backoff.next();
+            if runtime::now() + pause >= until || self.to.pause_unless(pause, has_moved) {
                 return Err(why);
             }
-            pause = later(pause);
-            tracing::debug!(%why, api = R::KEY, "a request to the active controller is sent again");
-        }
-    }
-
-    fn call_once<R: Request>(
-        &mut self,
-        leader: Option<&Leader>,
-        request: &R,
-        until: Instant,
-    ) -> io::Result<R::Response> {
-        let leader = leader.ok_or_else(|| self.controllers.trouble())?;
-        if self.open.as_ref().is_none_or(|(to, _)| to != leader) {
-            let (controllers, address) = (Arc::clone(&self.controllers), leader.address.clone());
-            // A controller that is elected again is there, and answers.
-            let is_replaced =
-                move || controllers.leader().is_some_and(|now| now.address != address);
-            let Controllers { security, end, .. } = &*self.controllers;
-            let connection = Connection::open_unless(&leader.address, security, end, is_replaced)?;
-            *self.controllers.api_versions.lock() = Arc::new(connection.api_versions.clone());
-            self.open = Some((leader.clone(), connection));
-        }
-        match &mut self.open {
-            Some((_, connection)) => {
-                connection.call(request, until.saturating_duration_since(runtime::now()))
-            }
-            None => Err(ErrorKind::NotConnected.into()),
+            tracing::debug!(%why, api = R::KEY, "a request to the active controller has failed; retrying");
         }
     }
 }

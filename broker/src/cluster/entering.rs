@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::sender::{BrokerClient, QueuedRequest};
+use super::sender::{BrokerClient, Lane, QueuedRequest};
 use crate::collections::HashMap;
 use crate::runtime;
 use loglane_protocol::ResponseError as Code;
@@ -36,7 +36,7 @@ pub(crate) struct Question {
 }
 
 impl QueuedRequest for Question {
-    const NAME: &str = "enter";
+    const LANE: Lane = Lane::Coordinator;
     type Key = TransactionalId;
 
     fn key(&self) -> TransactionalId {
@@ -51,7 +51,7 @@ impl QueuedRequest for Question {
         let request = AddPartitionsToTxnRequest::default().with_transactions(transactions);
         let response = to.call(&request).unwrap_or_default();
         if response.error_code != 0 {
-            let (broker, code) = (to.broker.0, response.error_code);
+            let (broker, code) = (to.broker().0, response.error_code);
             tracing::error!(broker, code, "the coordinator of transactions refuses this broker");
         }
         let mut again = Vec::new();
@@ -123,7 +123,7 @@ pub(super) fn answers_of(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::sender::take_due;
+    use crate::cluster::sender::{Broker, Job, Queue, Unbatched, take_batch};
     use loglane_protocol::StrBytes;
     use loglane_protocol::messages::add_partitions_to_txn_response::{
         AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
@@ -147,11 +147,19 @@ mod tests {
     fn a_request_has_each_transaction_once() {
         let now = Instant::now();
         let later = now + AGAIN_MAX;
-        let mut waiting = vec![open("a", now), open("b", later), open("a", now), open("c", now)];
-        let due = take_due(&mut waiting, now);
-        assert_eq!(due.keys().map(|id| id.as_str()).collect::<Vec<_>>(), ["a", "c"]);
-        let left = waiting.iter().map(|(_, question)| question.id.as_str());
-        assert_eq!(left.collect::<Vec<_>>(), ["b", "a"]);
+        let mut queue = Queue::from([(
+            now,
+            Box::new(Unbatched(|_: &mut BrokerClient| ())) as Box<dyn Job<Broker>>,
+        )]);
+        for (due, request) in [open("b", later), open("a", now), open("c", now)] {
+            queue.push_back((due, Box::new(request)));
+        }
+        let batch = take_batch(open("a", now).1, &mut queue, now);
+        assert_eq!(batch.keys().map(|id| id.as_str()).collect::<Vec<_>>(), ["a", "c"]);
+        let left = queue.iter().map(|(_, job)| {
+            <dyn std::any::Any>::downcast_ref::<Question>(&**job).map(|left| left.id.as_str())
+        });
+        assert_eq!(left.collect::<Vec<_>>(), [None, Some("b"), Some("a")]);
     }
 
     #[test]

@@ -4,10 +4,11 @@
 
 use super::connection::{encode_request, read};
 use super::controllers::{ControllerChannel, Controllers, FromController};
+use super::sender::{SendThread, Unbatched};
 use crate::net::Responder;
 use crate::runtime::{self, JoinHandle};
 use crate::security::Principal;
-use crate::sync::{Receiver, Sender, channel};
+
 use crate::threads::Threads;
 use bytes::{BufMut, Bytes, BytesMut};
 use loglane_protocol::messages::{DefaultPrincipalData, EnvelopeRequest};
@@ -15,7 +16,7 @@ use loglane_protocol::{Message, Request, ResponseError as Code, StrBytes};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A request waits this long for a controller that answers, as with Kafka.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,14 +26,8 @@ const USER: StrBytes = StrBytes::from_static_str("User");
 /// What becomes of a request: the response with its header, or why there is none.
 type Callback = Box<dyn FnOnce(Result<Bytes, Code>) + Send>;
 
-/// Sends a request, and waits for the answer until the given time.
-type Job = Box<dyn FnOnce(&mut ControllerChannel, Instant) + Send>;
-
 /// Takes requests for the controller. They go out one after the other, so that a controller sees them in this order.
-pub(crate) struct Forwarder {
-    /// With the time by which the controller has to answer.
-    queue: Sender<(Instant, Job)>,
-}
+pub(crate) struct Forwarder(SendThread<Arc<Controllers>>);
 
 impl Forwarder {
     /// The thread ends with the member's.
@@ -41,10 +36,8 @@ impl Forwarder {
         controllers: &Arc<Controllers>,
         threads: &Threads,
     ) -> io::Result<(Forwarder, JoinHandle)> {
-        let (queue, requests) = channel();
-        let controllers = Arc::clone(controllers);
-        let thread = threads.start(name, move || run(&controllers, &requests))?;
-        Ok((Forwarder { queue }, thread))
+        let (queue, thread) = SendThread::start(name, controllers, &controllers.end, threads)?;
+        Ok((Forwarder(queue), thread))
     }
 
     /// Has the controller answer a client. `refuse` answers if it cannot.
@@ -94,53 +87,31 @@ impl Forwarder {
             .with_request_data(request)
             .with_request_principal(Some(principal(client)))
             .with_client_host_address(address(host));
-        self.queue(Box::new(move |line, until| {
-            let response = match line.call(&envelope, until) {
-                Ok(response) if response.error_code == 0 => {
-                    response.response_data.ok_or(Code::UnknownServerError)
-                }
-                Ok(response) => {
-                    let code = response.error_code;
-                    tracing::error!(code, "the controller refuses what is forwarded to it");
+        self.ask_as_broker(envelope, |response| {
+            callback(response.and_then(|response| match response.error_code {
+                0 => response.response_data.ok_or(Code::UnknownServerError),
+                code => {
+                    tracing::error!(code, "the controller refuses a forwarded request");
                     Err(Code::UnknownServerError)
                 }
-                Err(why) => Err(unanswered(&why)),
-            };
-            callback(response);
-        }));
+            }));
+        });
     }
 
-    /// Sends a request in the name of the broker.
+    /// Sends a request in the name of the broker. After the end of the broker it is dropped.
     pub(crate) fn ask_as_broker<R: Request<Response: FromController>>(
         &self,
         request: R,
         callback: impl FnOnce(Result<R::Response, Code>) + Send + 'static,
     ) {
-        self.queue(Box::new(move |line, until| {
-            callback(line.call(&request, until).map_err(|why| unanswered(&why)));
+        let until = runtime::now() + REQUEST_TIMEOUT;
+        self.0.send(Unbatched(move |channel: &mut ControllerChannel| {
+            callback(channel.call(&request, until).map_err(|why| {
+                tracing::warn!(%why, api = R::KEY, "a request to the active controller has failed");
+                Code::RequestTimedOut
+            }));
         }));
     }
-
-    fn queue(&self, job: Job) {
-        // After the end the request is dropped, and its connection ends.
-        let _ = self.queue.send((runtime::now() + REQUEST_TIMEOUT, job));
-    }
-}
-
-/// Ends when the member does.
-fn run(controllers: &Arc<Controllers>, requests: &Receiver<(Instant, Job)>) {
-    const LOOK_EVERY: Duration = Duration::from_millis(100);
-    let mut line = ControllerChannel::new(controllers);
-    while !controllers.end.is_set() {
-        if let Ok((until, job)) = requests.recv_timeout(LOOK_EVERY) {
-            job(&mut line, until);
-        }
-    }
-}
-
-fn unanswered(why: &io::Error) -> Code {
-    tracing::warn!(%why, "no controller has answered a request");
-    Code::RequestTimedOut
 }
 
 /// A client as Kafka's own classes write it: the version, and the message.

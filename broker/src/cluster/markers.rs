@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::entering::{Then, answers_of, by_topic};
-use super::sender::{BrokerClient, QueuedRequest};
+use super::sender::{BrokerClient, Lane, QueuedRequest};
 use crate::collections::HashMap;
 use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::messages::write_txn_markers_request::{
@@ -20,7 +20,7 @@ pub(crate) struct Marking {
 }
 
 impl QueuedRequest for Marking {
-    const NAME: &str = "mark";
+    const LANE: Lane = Lane::Leader;
     type Key = i64;
 
     fn key(&self) -> i64 {

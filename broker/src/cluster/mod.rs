@@ -12,7 +12,7 @@
 //! | `node.rs` | which node of which cluster the directory is of |
 //! | `dirs.rs`, `placing.rs` | the directories of `log.dirs`, and which replica is in which |
 //! | `last_run.rs` | whether the directories have lost records since the last registration |
-//! | `connection.rs`, `stream.rs` | a connection to another node |
+//! | `client.rs`, `connection.rs`, `stream.rs` | the client of another node, and its connection |
 //! | `controllers.rs` | which controller is active, and how requests reach it |
 //! | `log/` | the metadata log, with its snapshots |
 //! | `follower.rs` | who is told what the log says |
@@ -22,7 +22,7 @@
 //! | `fetchers/` | copies what other brokers lead |
 //! | `entering.rs` | asks the coordinators of transactions whether producers may write here |
 //! | `markers.rs` | asks the leaders of partitions to end transactions |
-//! | `sender.rs` | carries both kinds of requests to other brokers |
+//! | `sender.rs` | the threads that send requests to other nodes |
 //! | `catalog.rs` | tells the rest of the broker which topics there are |
 //! | `throttle.rs` | limits of replication |
 //! | `forward.rs` | requests that only the controller can answer |
@@ -32,6 +32,7 @@
 #![forbid(unsafe_code)]
 
 mod catalog;
+mod client;
 mod connection;
 mod controllers;
 mod dirs;
@@ -67,7 +68,7 @@ pub(crate) use markers::Marking;
 pub(crate) use node::Node;
 pub(crate) use registration::FEATURES;
 pub(crate) use replicas::{AtDamage, Entrant, LogEnd, Replica, Replicas};
-pub(crate) use sender::{BrokerClient, InterBrokerSender, QueuedRequest};
+pub(crate) use sender::{BrokerClient, Lane, QueuedRequest};
 pub(crate) use wanted::{creation, log_creation};
 
 use crate::Options;
@@ -89,7 +90,7 @@ use loglane::Uuid;
 use loglane_protocol::Request;
 use loglane_protocol::messages::TopicName;
 use running::Running;
-use sender::Unbatched;
+use sender::{InterBrokerSender, Unbatched};
 use std::sync::Arc;
 use std::time::Duration;
 use throttle::Throttle;
@@ -112,14 +113,10 @@ pub(crate) struct Member {
     pub(crate) wanted: Wanted,
     /// The partitions that this broker has.
     pub(crate) replicas: Arc<Replicas>,
-    /// Asks whether producers may write records of a transaction.
-    pub(crate) entering: InterBrokerSender<Question>,
-    /// Ends transactions at the leaders of their partitions.
-    pub(crate) marking: InterBrokerSender<Marking>,
+    /// Sends requests to coordinators and leaders on other brokers.
+    pub(crate) sender: InterBrokerSender,
     /// Asks the controller for leaders, which must not wait for the requests of clients.
     of_leaders: Arc<Forwarder>,
-    /// Carries the requests that are too rare to be gathered.
-    lone: InterBrokerSender<Unbatched>,
     /// Asks the controller what only it can answer.
     pub(crate) forwarder: Forwarder,
     fetchers: Arc<Fetchers>,
@@ -204,10 +201,9 @@ impl Member {
             node,
             wanted: Wanted::default(),
             replicas,
-            entering: InterBrokerSender::new(&replication, threads),
-            marking: InterBrokerSender::new(&replication, threads),
+            sender: InterBrokerSender::new(&replication, threads),
             of_leaders: Arc::new(of_leaders),
-            lone: InterBrokerSender::new(&replication, threads),
+
             fetchers,
             last_run,
             image,
@@ -281,15 +277,8 @@ impl Member {
         self.running.stop();
         // Nobody gives replicas new leaders any more.
         self.fetchers.end();
-        self.entering.end();
-        self.marking.end();
-        self.lone.end();
+        self.sender.end();
         self.replicas.end();
-    }
-
-    /// Makes couriers for a further kind of requests to other brokers. The caller ends them after the member.
-    pub(crate) fn couriers<E: QueuedRequest>(&self) -> InterBrokerSender<E> {
-        self.lone.like()
     }
 
     /// Sends a request to the leader of a partition. `then` gets `None` if there is none, or if it does not answer.
@@ -302,10 +291,10 @@ impl Member {
     ) {
         let image = self.image();
         match image.topics.by_id(topic).and_then(|topic| image.leader_of(topic, number)) {
-            Some(leader) => self.lone.send(
-                leader,
-                Unbatched((*topic, number), Box::new(move |to| then(to.call(&request)))),
-            ),
+            Some(leader) => {
+                let job = Unbatched(move |to: &mut BrokerClient| then(to.call(&request)));
+                self.sender.queue(leader, Lane::Leader, job);
+            }
             None => then(None),
         }
     }

@@ -6,7 +6,7 @@ use super::Shares;
 use super::coordinator::ShareCoordinatorShard;
 use super::state::{PersisterApi, SharePartitionKey, ShareState};
 use super::wire::{Callback, PersisterRequest};
-use crate::cluster::InterBrokerSender;
+
 use crate::context::Context;
 use crate::coordinator::{
     CoordinatorPartition, InternalTopic, coordinator_of, find_partition, load_all,
@@ -25,17 +25,14 @@ const ATTEMPTS_MAX: u32 = 75;
 pub(crate) struct Persister {
     pub(super) context: Arc<Context>,
     topic: InternalTopic<ShareCoordinatorShard>,
-    couriers: Option<InterBrokerSender<PersisterRequest>>,
     shares: Weak<Shares>,
 }
 
 impl Persister {
     pub(super) fn new(context: &Arc<Context>, shares: Weak<Shares>) -> Arc<Persister> {
-        let couriers = context.member.as_ref().map(|member| member.couriers());
         Arc::new(Persister {
             context: Arc::clone(context),
             topic: InternalTopic::new(SHARE_GROUPS),
-            couriers,
             shares,
         })
     }
@@ -52,7 +49,6 @@ impl Persister {
 
     /// Fails the orders that wait, since the broker stops.
     pub(crate) fn stop(&self) {
-        self.couriers.iter().for_each(InterBrokerSender::end);
         self.topic.partitions(&self.context, &()).iter().for_each(CoordinatorPartition::stop);
     }
 
@@ -150,9 +146,11 @@ impl Persister {
 
     fn send(self: &Arc<Persister>, queued: PersisterRequest) {
         let is_there = self.context.topics.by_name(SHARE_GROUPS).is_some();
-        if let Some((member, couriers)) = self.context.member.as_ref().zip(self.couriers.as_ref()) {
+        if let Some(member) = &self.context.member {
             match coordinator_of(&member.image(), SHARE_GROUPS, &queued.key.text()) {
-                Some(other) if other.0 != member.node.id => return couriers.send(other, queued),
+                Some(other) if other.0 != member.node.id => {
+                    return member.sender.send(other, queued);
+                }
                 None if !is_there => member.create_internal(&self.context.options, SHARE_GROUPS),
                 _ => {}
             }

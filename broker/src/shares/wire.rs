@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::state::{PersisterApi, SharePartitionKey, ShareState, StateBatch, state_batches};
-use crate::cluster::{BrokerClient, QueuedRequest};
+use crate::cluster::{BrokerClient, Lane, QueuedRequest};
 use crate::collections::HashMap;
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
@@ -127,7 +127,7 @@ call! {
 }
 
 impl QueuedRequest for PersisterRequest {
-    const NAME: &str = "share";
+    const LANE: Lane = Lane::Coordinator;
     type Key = SharePartitionKey;
 
     fn key(&self) -> SharePartitionKey {

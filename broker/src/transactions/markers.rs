@@ -152,7 +152,7 @@ impl PendingCompletion {
             let (marker, partitions, this) =
                 (self.marker(first), partitions.collect(), Arc::clone(self));
             let then = Box::new(move |answers| this.sent(targets, answers));
-            member.marking.send(leader, Marking { marker, partitions, then });
+            member.sender.send(leader, Marking { marker, partitions, then });
         }
     }
 

@@ -94,7 +94,7 @@ pub(in crate::api) fn admit(
     let question =
         Question { id: id.clone(), producer_id, producer_epoch, adds, partitions, then, since };
     match coordinator_of(&member.image(), TRANSACTIONS, id) {
-        Some(coordinator) => member.entering.send(coordinator, question),
+        Some(coordinator) => member.sender.send(coordinator, question),
         None => question.unanswered(),
     }
 }

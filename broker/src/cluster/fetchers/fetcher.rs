@@ -4,9 +4,9 @@
 
 use super::Replication;
 use super::copying::{self, Copied};
-use crate::cluster::connection::{Address, Connection};
-use crate::cluster::controllers::{RETRY, later};
+use crate::cluster::client::Backoff;
 use crate::cluster::replicas::{FetchMode, Replica};
+use crate::cluster::sender::{Broker, BrokerClient};
 use crate::collections::HashMap;
 use crate::runtime;
 use crate::sync::{Condvar, Mutex, channel};
@@ -16,7 +16,7 @@ use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use loglane_protocol::messages::fetch_response::PartitionData;
 use loglane_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use loglane_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
+use loglane_protocol::messages::{BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest};
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -28,8 +28,6 @@ const WAIT_MS: i32 = 500;
 /// Most bytes of a partition and of a response, except for a single larger batch.
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const BYTES_MAX: i32 = 10 << 20;
-/// A leader that has not answered after this time is connected anew.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// What keeps a leader from being followed is told this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -69,7 +67,7 @@ struct PartitionFetchState {
     round: u64,
     /// It is not asked for before this time, and after a further failure not for this long.
     due: Instant,
-    pause: Duration,
+    backoff: Backoff,
     /// It gets no records, and that is logged at this time.
     warn_at: Option<Instant>,
 }
@@ -97,7 +95,7 @@ impl Fetcher {
             is_behind: true,
             round: 0,
             due: runtime::now(),
-            pause: RETRY,
+            backoff: Backoff::new(),
             warn_at: None,
         };
         state.partitions.insert((replica.topic_id, replica.number), follower);
@@ -114,15 +112,16 @@ impl Fetcher {
     }
 
     /// Runs until it is stopped.
-    pub(super) fn run(&self, on: &Replication) {
-        let (mut open, mut pause) = (None, RETRY);
+    pub(super) fn run(&self, on: &Arc<Replication>) {
+        let (mut client, mut backoff) =
+            (BrokerClient::new(&Broker(Arc::clone(on), self.leader)), Backoff::new());
         let (mut fails_since, mut logged) = (None, None::<Instant>);
         while let Some(due) = self.due(on) {
-            let Err(why) = self.round(on, &mut open, due) else {
-                (pause, fails_since) = (RETRY, None);
+            let Err(why) = self.round(on, &mut client, due) else {
+                (backoff, fails_since) = (Backoff::new(), None);
                 continue;
             };
-            open = None;
+            client.disconnect();
             let since = *fails_since.get_or_insert_with(runtime::now);
             if runtime::since(since) > LOG_INTERVAL
                 && logged.is_none_or(|logged| runtime::since(logged) > LOG_INTERVAL)
@@ -132,10 +131,9 @@ impl Fetcher {
                 let (partition, partitions) = self.example();
                 tracing::warn!(broker, %why, seconds, partition, partitions, "fetches from the leader fail; retrying");
             }
-            if on.end.pause(pause) {
+            if on.end.pause(backoff.next()) {
                 return;
             }
-            pause = later(pause);
         }
     }
 
@@ -170,32 +168,44 @@ impl Fetcher {
                 due.sort_by_key(|one| (one.round, one.replica.topic_id, one.replica.number));
                 return Some(due);
             }
-            state = self.changed.wait_timeout(state, RETRY).0;
+            state = self.changed.wait_timeout(state, Backoff::MIN).0;
         }
         None
     }
 
-    /// Asks once for what is new.
+    /// Sends one fetch, and applies its response.
     fn round(
         &self,
         on: &Replication,
-        open: &mut Option<(Address, Connection)>,
+        client: &mut BrokerClient,
         due: Vec<PartitionFetchState>,
     ) -> io::Result<()> {
-        let connection = on.connected(self.leader, open)?;
-        let fetch = self.on_disk(on, due);
-        if fetch.is_empty() {
+        let fetches = self.prepare(on, due);
+        if fetches.is_empty() {
             return Ok(());
         }
-        let response = connection.call(&request(on, fetch.values()), REQUEST_TIMEOUT)?;
+        let response = client.try_call(&request(on, fetches.values()))?;
+        for fetch in self.apply(on, &fetches, &response)? {
+            self.handle_out_of_range(on, client, fetch)?;
+        }
+        Ok(())
+    }
+
+    /// Appends the records of a response, or truncates the logs that diverge. Returns the fetches whose offset is out of range.
+    fn apply<'f>(
+        &self,
+        on: &Replication,
+        fetches: &'f HashMap<TopicIdPartition, PartitionFetch>,
+        response: &FetchResponse,
+    ) -> io::Result<Vec<&'f PartitionFetch>> {
         if response.error_code != 0 {
             let why = format!("the broker answers with error {}", response.error_code);
             return Err(io::Error::other(why));
         }
-        let (mut started, mut failed) = (Vec::new(), Vec::new());
+        let (mut started, mut out_of_range) = (Vec::new(), Vec::new());
         for topic in &response.responses {
             for data in &topic.partitions {
-                let Some(fetch) = fetch.get(&(topic.topic_id, data.partition_index)) else {
+                let Some(fetch) = fetches.get(&(topic.topic_id, data.partition_index)) else {
                     continue;
                 };
                 if fetch.is_throttled {
@@ -206,7 +216,9 @@ impl Fetcher {
                     0 => started.extend(fetch.change(|log| {
                         (fetch, data, copying::start(log, fetch.follower.epoch, data))
                     })),
-                    code => failed.push((fetch, code)),
+                    code if code == Code::OffsetOutOfRange.code() => out_of_range.push(fetch),
+                    // Most often one of both brokers has not read the metadata yet.
+                    code => self.refused(fetch, code),
                 }
             }
         }
@@ -216,18 +228,11 @@ impl Fetcher {
                 Err(error) => self.failed(&fetch.follower, &error),
             }
         }
-        for (fetch, code) in failed {
-            match code == Code::OffsetOutOfRange.code() {
-                true => self.handle_out_of_range(on, connection, fetch)?,
-                // Most often one of both brokers has not read the metadata yet.
-                false => self.refused(fetch, code),
-            }
-        }
-        Ok(())
+        Ok(out_of_range)
     }
 
     /// Makes what the replicas have durable: whoever asks from an offset on promises to keep all before it. All of them share the disk's time.
-    fn on_disk(
+    fn prepare(
         &self,
         on: &Replication,
         due: Vec<PartitionFetchState>,
@@ -273,7 +278,7 @@ impl Fetcher {
                 self.postpone(fetch, &copying::why_unusable(*epoch, data))
             }
             Some(Ok(copied)) => self.note(&fetch.follower, |known, round| {
-                (known.pause, known.warn_at) = (RETRY, None);
+                (known.backoff, known.warn_at) = (Backoff::new(), None);
                 if let Copied::Some { is_behind } = copied {
                     (known.round, known.is_behind) = (round, is_behind);
                 } else {
@@ -307,10 +312,10 @@ impl Fetcher {
     fn handle_out_of_range(
         &self,
         on: &Replication,
-        connection: &mut Connection,
+        client: &mut BrokerClient,
         fetch: &PartitionFetch,
     ) -> io::Result<()> {
-        let mut list = |time| match list(on, connection, &fetch.follower, time) {
+        let mut list = |time| match list(on, client, &fetch.follower, time) {
             Ok(Err(code)) => {
                 self.refused(fetch, code);
                 Ok(None)
@@ -353,8 +358,7 @@ impl Fetcher {
     fn postpone(&self, fetch: &PartitionFetch, why: &dyn Display) {
         let (now, mut is_stalled) = (runtime::now(), false);
         self.note(&fetch.follower, |known, _| {
-            known.due = now + known.pause;
-            known.pause = later(known.pause);
+            known.due = now + known.backoff.next();
             is_stalled = *known.warn_at.get_or_insert(now + STALL_TIME) <= now;
             if is_stalled {
                 known.warn_at = Some(now + STALL_LOG_INTERVAL);
@@ -413,7 +417,7 @@ fn wait<T: Send + 'static>(on: &Replication, pending: Pending<T>) -> loglane::Re
     let (sender, answer) = channel();
     pending.on_ready(move |result| drop(sender.send(result)));
     loop {
-        match answer.recv_timeout(RETRY) {
+        match answer.recv_timeout(Backoff::MIN) {
             Ok(result) => return result,
             Err(RecvTimeoutError::Timeout) if !on.end.is_set() => {}
             Err(_) => return Err(Error::Closed { what: "the broker".into() }),
@@ -460,7 +464,7 @@ fn request<'a>(on: &Replication, fetch: impl Iterator<Item = &'a PartitionFetch>
 /// Where the leader's log begins or ends, or the leader's error.
 fn list(
     on: &Replication,
-    connection: &mut Connection,
+    client: &mut BrokerClient,
     follower: &PartitionFetchState,
     time: i64,
 ) -> io::Result<Result<Offset, i16>> {
@@ -473,7 +477,7 @@ fn list(
         ListOffsetsTopic::default().with_name(topic.clone()).with_partitions(vec![partition]);
     let request =
         ListOffsetsRequest::default().with_replica_id(on.node.id.into()).with_topics(vec![topic]);
-    let response = connection.call(&request, REQUEST_TIMEOUT)?;
+    let response = client.try_call(&request)?;
     let mut partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
     let listed = partitions.next().ok_or(ErrorKind::InvalidData)?;
     Ok(match listed.error_code {

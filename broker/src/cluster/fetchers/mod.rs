@@ -19,7 +19,7 @@ mod fetcher;
 #[cfg(test)]
 mod tests;
 
-use super::connection::{Address, ClientSecurity, Connection};
+use super::connection::ClientSecurity;
 use super::replicas::Replica;
 use super::throttle::Throttle;
 use super::{End, Node, Published};
@@ -30,7 +30,7 @@ use crate::threads::Threads;
 use fetcher::Fetcher;
 use loglane::Uuid;
 use loglane_protocol::messages::BrokerId;
-use std::io::{self, ErrorKind};
+
 use std::sync::Arc;
 
 /// What the threads need that ask other brokers.
@@ -44,33 +44,6 @@ pub(crate) struct Replication {
     pub(crate) security: ClientSecurity,
     pub(crate) throttle: Throttle,
     pub(crate) end: End,
-}
-
-impl Replication {
-    /// The connection to another broker: the open one, or a new one if the broker has another address now.
-    pub(super) fn connected<'o>(
-        &self,
-        broker: BrokerId,
-        open: &'o mut Option<(Address, Connection)>,
-    ) -> io::Result<&'o mut Connection> {
-        let image = self.image.load();
-        let node = image.nodes.get(&broker);
-        let address = node
-            .and_then(|node| node.endpoint(&self.listener))
-            .and_then(|(host, port)| Some((host.to_string(), u16::try_from(port).ok()?)));
-        let address = address.ok_or_else(|| {
-            let why = format!("broker {} has no listener {}", broker.0, self.listener);
-            io::Error::new(ErrorKind::NotFound, why)
-        })?;
-        let known = match open.take() {
-            Some(known) if known.0 == address => known,
-            _ => {
-                let connection = Connection::open(&address, &self.security, &self.end)?;
-                (address, connection)
-            }
-        };
-        Ok(&mut open.insert(known).1)
-    }
 }
 
 pub(crate) struct Fetchers {

@@ -80,13 +80,13 @@ fn a_replica_copies_what_its_leader_has() {
         let data = PartitionData::default().with_high_watermark(high_watermark);
         data.with_records(Some(bytes.concat().into()))
     };
-    let parted = EpochEndOffset::default().with_epoch(0).with_end_offset(1);
+    let diverging = EpochEndOffset::default().with_epoch(0).with_end_offset(1);
     let (notes, fetch): (_, Receiver<String>) = channel();
     let leader = leader(
         vec![
             failed(Code::NotLeaderOrFollower),
             records(vec![batch(0, 0, &["a"]), batch(1, 0, &["b"])], 1),
-            PartitionData::default().with_diverging_epoch(parted),
+            PartitionData::default().with_diverging_epoch(diverging),
             failed(Code::OffsetOutOfRange),
             records(vec![batch(32, 0, &["c"])], 33),
         ],

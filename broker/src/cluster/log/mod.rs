@@ -15,8 +15,9 @@ mod search;
 mod snapshot;
 mod tail;
 
+use super::client::Backoff;
 use super::connection::{Address, Connection};
-use super::controllers::{Controllers, Leader, RETRY, later};
+use super::controllers::{Controllers, Leader};
 use super::{Fault, Follower, Node};
 use crate::runtime;
 use bytes::Bytes;
@@ -121,11 +122,11 @@ impl<F: Follower> Log<F> {
     /// What the broker cannot go on after.
     pub(crate) fn run(mut self) -> Result<(), Fault> {
         let (mut succeeded, mut told) = (runtime::now(), runtime::now());
-        let mut pause = RETRY;
+        let mut backoff = Backoff::new();
         while !self.controllers.end.is_set() {
             let why = match self.round() {
                 Ok(()) => {
-                    (succeeded, pause) = (runtime::now(), RETRY);
+                    (succeeded, backoff) = (runtime::now(), Backoff::new());
                     continue;
                 }
                 Err(Trouble::Fault(fault)) => return Err(fault),
@@ -139,8 +140,7 @@ impl<F: Follower> Log<F> {
                 tracing::warn!(%why, seconds, "no controller gives the metadata log");
             }
             (self.address, self.connection) = (None, None);
-            self.controllers.end.pause(pause);
-            pause = later(pause);
+            self.controllers.end.pause(backoff.next());
         }
         Ok(())
     }

@@ -4,8 +4,9 @@
 #![forbid(unsafe_code)]
 
 use super::{PATIENCE, Said, Trouble, said};
+use crate::cluster::client::Backoff;
 use crate::cluster::connection::{Address, Connection};
-use crate::cluster::controllers::{Controllers, RETRY, later};
+use crate::cluster::controllers::Controllers;
 use crate::cluster::{Fault, Node};
 use crate::runtime::{self, Thread};
 use crate::sync::{Receiver, channel};
@@ -84,7 +85,7 @@ impl Search {
     /// Asks one controller until it leads, or names a new leader. `None` if the search is over before.
     fn keep_asking(&self, address: &Address) -> Option<Result<Address, Fault>> {
         let is_over = || self.is_over.load(Ordering::Relaxed);
-        let (mut connection, mut pause) = (None, RETRY);
+        let (mut connection, mut backoff) = (None, Backoff::new());
         loop {
             match self.ask(address, &mut connection) {
                 Ok(Said::Log(_)) => return Some(Ok(address.clone())),
@@ -93,10 +94,9 @@ impl Search {
                 Err(Trouble::Line(_)) if is_over() => return None,
                 Err(Trouble::Line(why)) => self.controllers.note(&why),
             }
-            if self.controllers.pause_unless(pause, is_over) || is_over() {
+            if self.controllers.pause_unless(backoff.next(), is_over) || is_over() {
                 return None;
             }
-            pause = later(pause);
         }
     }
 
