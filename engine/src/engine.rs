@@ -138,7 +138,7 @@ pub(crate) struct Core {
     topic_changes: TopicChanges,
     checkpointer: Arc<Checkpointer>,
     deleter: Arc<FileDeleter>,
-    terms: Arc<RetentionContext>,
+    retention_context: Arc<RetentionContext>,
     retention_runner: Arc<RetentionRunner>,
     outstanding: Arc<Outstanding>,
     polls: Arc<LongPolls>,
@@ -296,7 +296,7 @@ impl Engine {
             replay_bytes: journal_bytes + unsynced_bytes,
             journal_writes: sum(|g| &g.frames),
             journal_bytes_written: sum(|g| &g.frame_bytes),
-            deleted: self.core.terms.counters.stat(),
+            deleted: self.core.retention_context.counters.stat(),
             state_bytes: self.core.state.file_bytes(),
             state_live_bytes: self.core.state.live_bytes(),
             damaged_ranges: self.core.scrubber.status().damaged_ranges,
@@ -385,7 +385,7 @@ impl Engine {
         config: PartitionConfig,
     ) -> Result<Partition> {
         config.check()?;
-        let stored = &self.core.terms.settings;
+        let stored = &self.core.retention_context.settings;
         self.make_one(topic, partition, None, |name| Ok(stored.of_config(name, config.clone())))
     }
 
@@ -403,8 +403,8 @@ impl Engine {
         }
         self.core.delete_partitions(&mut change, &doomed)?;
         // If this fails they stay, and mean nothing: a topic of that name has another id.
-        self.core.terms.settings.forget(topic)?;
-        self.core.terms.pins.forget(topic)
+        self.core.retention_context.settings.forget(topic)?;
+        self.core.retention_context.pins.forget(topic)
     }
 
     /// Writes the checkpoint files now.
@@ -574,15 +574,15 @@ impl Core {
         self.end_journals(&journals)?;
         self.state.remove_if_empty()?;
         self.topic_changes.close()?;
-        if let Err(error) = self.terms.settings.close() {
+        if let Err(error) = self.retention_context.settings.close() {
             tracing::warn!(%error, "earlier versions cannot read the settings of topics");
         }
-        if let Err(error) = self.terms.pins.close() {
+        if let Err(error) = self.retention_context.pins.close() {
             tracing::warn!(%error, "earlier versions cannot read the pins");
         }
         self.space.close()?;
         // The reserve is gone, so a full disk has room now.
-        self.terms.settings.store_raised_retention()?;
+        self.retention_context.settings.store_raised_retention()?;
         io::remove_health_probes(disk, dir).map_err(|e| Error::io("remove files in", dir, e))?;
         session::remove(disk, dir)?;
         hosts::remove_synced(disk, dir)?;

@@ -88,7 +88,7 @@ struct Inner {
     shard: Arc<ShardHandle>,
     slot: Slot,
     closed: AtomicBool,
-    terms: Arc<RetentionContext>,
+    retention_context: Arc<RetentionContext>,
     compactor: Arc<Compactor>,
     compaction: StatusCell,
 }
@@ -104,7 +104,7 @@ impl Partition {
         shared: Arc<LogShared>,
         shard: Arc<ShardHandle>,
         slot: Slot,
-        terms: Arc<RetentionContext>,
+        retention_context: Arc<RetentionContext>,
         compactor: Arc<Compactor>,
         engine: Weak<dyn Reopen>,
     ) -> Partition {
@@ -116,7 +116,7 @@ impl Partition {
             shard,
             slot,
             closed: AtomicBool::new(false),
-            terms,
+            retention_context,
             compactor,
             compaction: StatusCell::default(),
         };
@@ -552,8 +552,8 @@ impl Partition {
         ended
     }
 
-    pub(crate) fn terms(&self) -> &Arc<RetentionContext> {
-        &self.inner.terms
+    pub(crate) fn retention_context(&self) -> &Arc<RetentionContext> {
+        &self.inner.retention_context
     }
 
     /// Does something with the log, on its shard.

@@ -200,14 +200,14 @@ impl Registry {
     }
 
     /// Open partitions that are compacted.
-    pub(crate) fn owners(&self) -> Vec<Box<dyn CompactionTarget>> {
+    pub(crate) fn compaction_targets(&self) -> Vec<Box<dyn CompactionTarget>> {
         let entries = self.entries.read();
         let open = entries.values().filter_map(|entry| entry.touched());
         open.filter_map(|partition| {
             let held = partition.held_if_awake()?;
             let compacts = held.shared().config.load().cleanup_policy.compacts();
-            let owner = (compacts && partition.compacts_by_itself()).then_some(held)?;
-            Some(Box::new(owner) as Box<dyn CompactionTarget>)
+            let target = (compacts && partition.compacts_by_itself()).then_some(held)?;
+            Some(Box::new(target) as Box<dyn CompactionTarget>)
         })
         .collect()
     }

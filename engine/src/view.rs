@@ -67,7 +67,7 @@ pub struct PartitionView {
     dir: PathBuf,
     source: Arc<Source>,
     /// Another look takes its place when files of this one are gone.
-    seen: Mutex<Arc<LogSnapshot>>,
+    log_snapshot: Mutex<Arc<LogSnapshot>>,
     report: RecoveryReport,
     /// As the checkpoint file says.
     high_watermark: i64,
@@ -111,8 +111,8 @@ impl View {
         let dir_state = source.dir_state()?;
         let (mut partitions, mut failed) = (BTreeMap::new(), BTreeMap::new());
         for (name, dir) in dir_state.partitions.iter().filter(|(name, _)| wanted(name)) {
-            let seen = match source.snapshot(name, dir, None) {
-                Ok(seen) => seen,
+            let log_snapshot = match source.snapshot(name, dir, None) {
+                Ok(log_snapshot) => log_snapshot,
                 // Deleted since it was listed.
                 Err(Error::NotFound { .. }) => continue,
                 // Other partitions can be read all the same.
@@ -126,8 +126,8 @@ impl View {
                 name: name.clone(),
                 dir: dir.clone(),
                 source: Arc::clone(&source),
-                report: seen.report.clone(),
-                seen: Mutex::new(seen),
+                report: log_snapshot.report.clone(),
+                log_snapshot: Mutex::new(log_snapshot),
                 high_watermark: dir_state.checkpoints(name).high_watermark,
             };
             partitions.insert(name.clone(), view);
@@ -208,7 +208,7 @@ impl PartitionView {
     /// The topic's id.
     #[must_use]
     pub fn topic_id(&self) -> Option<Uuid> {
-        self.seen().shared.topic_id
+        self.log_snapshot().shared.topic_id
     }
 
     /// The partition's directory.
@@ -226,26 +226,26 @@ impl PartitionView {
     /// First offset that can be read.
     #[must_use]
     pub fn log_start_offset(&self) -> Offset {
-        Offset(self.seen().shared.offsets.log_start())
+        Offset(self.log_snapshot().shared.offsets.log_start())
     }
 
     /// End of what can be read.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
-        Offset(self.seen().shared.offsets.log_end())
+        Offset(self.log_snapshot().shared.offsets.log_end())
     }
 
     /// Leader epochs with the offset each began at.
     #[must_use]
     pub fn leader_epochs(&self) -> Vec<(LeaderEpoch, Offset)> {
-        let epochs = self.seen().shared.epochs.load_full();
+        let epochs = self.log_snapshot().shared.epochs.load_full();
         epochs.entries().iter().map(|(e, o)| (LeaderEpoch(*e), Offset(*o))).collect()
     }
 
     /// Segments, and bytes in their `.log` files.
     #[must_use]
     pub fn size(&self) -> (usize, u64) {
-        let segments = self.seen().shared.segments.load_full();
+        let segments = self.log_snapshot().shared.segments.load_full();
         (segments.len(), segments.iter().map(|s| u64::from(s.tail().bytes)).sum())
     }
 
@@ -253,7 +253,7 @@ impl PartitionView {
     /// comes to them.
     #[must_use]
     pub fn damaged_ranges(&self) -> Vec<DamagedRange> {
-        self.seen().shared.damaged_ranges()
+        self.log_snapshot().shared.damaged_ranges()
     }
 
     /// The settings that hold for it: what is stored, and the defaults of [`PartitionConfig`] for the
@@ -266,7 +266,7 @@ impl PartitionView {
     /// As [`crate::Partition::stored_settings`].
     #[must_use]
     pub fn stored_settings(&self) -> BTreeMap<String, String> {
-        self.source.terms().settings.stored(self.name(), self.topic_id())
+        self.source.retention_context().settings.stored(self.name(), self.topic_id())
     }
 
     /// All settings that hold for it, by name; see [`PartitionView::config`].
@@ -285,9 +285,9 @@ impl PartitionView {
         let place = TopicIdPartition { name: self.name(), topic_id: self.topic_id() };
         let set_by_host = config.high_watermark == HighWatermark::SetByHost;
         let high_watermark = set_by_host.then_some(self.high_watermark);
-        let pins = self.source.terms().pins.list(place, now_ms);
-        self.read(|seen| {
-            explain(&seen.shared, config.clone(), pins.clone(), high_watermark, now_ms)
+        let pins = self.source.retention_context().pins.list(place, now_ms);
+        self.read(|log_snapshot| {
+            explain(&log_snapshot.shared, config.clone(), pins.clone(), high_watermark, now_ms)
         })
     }
 
@@ -298,9 +298,9 @@ impl PartitionView {
     /// As [`crate::Partition::fetch`]; [`Error::Config`] for [`Isolation::ReadCommitted`].
     pub fn fetch(&self, offset: Offset, options: &FetchOptions) -> Result<Lease> {
         check_isolation(options.isolation)?;
-        self.read(|seen| {
-            keep_open(&seen.shared, offset.0);
-            seen.shared.fetch(offset.0, options, Blocking::Long)
+        self.read(|log_snapshot| {
+            keep_open(&log_snapshot.shared, offset.0);
+            log_snapshot.shared.fetch(offset.0, options, Blocking::Long)
         })
     }
 
@@ -314,33 +314,33 @@ impl PartitionView {
         isolation: Isolation,
     ) -> Result<Option<ListedOffset>> {
         check_isolation(isolation)?;
-        self.read(|seen| seen.shared.list_offset(query, isolation))
+        self.read(|log_snapshot| log_snapshot.shared.list_offset(query, isolation))
     }
 
     fn refresh(&mut self) -> Result<()> {
-        let seen = self.seen();
-        if !seen.catch_up(&self.source)? {
-            self.renew_snapshot(&seen, None)?;
-            self.report = self.seen().report.clone();
+        let log_snapshot = self.log_snapshot();
+        if !log_snapshot.catch_up(&self.source)? {
+            self.renew_snapshot(&log_snapshot, None)?;
+            self.report = self.log_snapshot().report.clone();
         }
         Ok(())
     }
 
-    fn seen(&self) -> Arc<LogSnapshot> {
-        Arc::clone(&self.seen.lock())
+    fn log_snapshot(&self) -> Arc<LogSnapshot> {
+        Arc::clone(&self.log_snapshot.lock())
     }
 
     /// Looks again, unless another thread has since `old` was seen.
     fn renew_snapshot(&self, old: &Arc<LogSnapshot>, end_max: Option<i64>) -> Result<()> {
-        let mut seen = self.seen.lock();
-        if Arc::ptr_eq(&seen, old) {
+        let mut log_snapshot = self.log_snapshot.lock();
+        if Arc::ptr_eq(&log_snapshot, old) {
             let new = self.source.snapshot(&self.name, &self.dir, end_max)?;
             if new.shared.topic_id != old.shared.topic_id {
                 let name = &self.name;
                 let what = format!("partition {name}, whose topic was deleted and made anew,");
                 return Err(Error::NotFound { what });
             }
-            *seen = new;
+            *log_snapshot = new;
         }
         Ok(())
     }
@@ -350,9 +350,9 @@ impl PartitionView {
     fn read<T>(&self, read: impl Fn(&LogSnapshot) -> Result<T>) -> Result<T> {
         let mut damage = None;
         for _ in 0..READS {
-            let seen = self.seen();
-            let found = read(&seen);
-            let holds = seen.holds(&self.source)?;
+            let log_snapshot = self.log_snapshot();
+            let found = read(&log_snapshot);
+            let holds = log_snapshot.holds(&self.source)?;
             match found {
                 // Whoever writes may have truncated what was read.
                 Err(Error::Damaged { position, .. })
@@ -364,9 +364,9 @@ impl PartitionView {
                 found if holds => return found,
                 _ => {}
             }
-            self.renew_snapshot(&seen, Some(seen.shared.offsets.log_end()))?;
+            self.renew_snapshot(&log_snapshot, Some(log_snapshot.shared.offsets.log_end()))?;
         }
-        read(&self.seen())
+        read(&self.log_snapshot())
     }
 
     fn writer_is_live(&self) -> bool {

@@ -41,7 +41,7 @@ pub(crate) struct Tail {
 }
 
 /// The result of one round.
-struct Seen {
+struct TailRound {
     p50_us: f64,
     p99_us: f64,
     /// The bytes that the other reader has read in a second.
@@ -81,7 +81,8 @@ impl Tail {
             }
         }
         engine.close()?;
-        let of = |rounds: &[Seen], value: fn(&Seen) -> f64| median(rounds.iter().map(value));
+        let of =
+            |rounds: &[TailRound], value: fn(&TailRound) -> f64| median(rounds.iter().map(value));
         let ratios =
             || beside.iter().zip(&alone).map(|(with, without)| with.p99_us / without.p99_us);
         let [least, most] = spread(ratios());
@@ -113,7 +114,7 @@ impl Tail {
         engine: &Engine,
         tail: &Partition,
         old: Option<&Partition>,
-    ) -> Result<Seen, Failure> {
+    ) -> Result<TailRound, Failure> {
         let (start, over, from) = (Instant::now(), AtomicBool::new(false), tail.log_end_offset());
         let every = Duration::from_secs(1) / self.rate;
         let count = (self.rate / ROUNDS).max(1);
@@ -146,7 +147,7 @@ impl Tail {
             };
             ns.sort_unstable();
             let us = |at: usize| ns.get(at).map_or(0.0, |ns| *ns as f64 / 1e3);
-            Ok(Seen {
+            Ok(TailRound {
                 p50_us: us(ns.len() / 2),
                 p99_us: us(ns.len() * 99 / 100),
                 old_bytes_per_s: bytes as f64 / time.as_secs_f64(),

@@ -96,13 +96,13 @@ impl LogCopy {
 
     /// True if the original has not changed since it was copied whole.
     pub(super) fn is_current(&self, source: &Source, name: &TopicPartition) -> Result<bool> {
-        let seen = match source.snapshot(name, &folder(source, name), None) {
+        let log_snapshot = match source.snapshot(name, &folder(source, name), None) {
             Err(Error::NotFound { .. }) => return Ok(false),
-            seen => seen?,
+            log_snapshot => log_snapshot?,
         };
-        let offsets = seen.shared.offsets.snapshot();
+        let offsets = log_snapshot.shared.offsets.snapshot();
         Ok((offsets.log_start, offsets.log_end) == (self.log_start, self.log_end)
-            && seen.cut == self.cut)
+            && log_snapshot.cut == self.cut)
     }
 
     /// Takes the log start and the high watermark of the bounds. Removes the segments below, and writes the leader epochs.
@@ -162,10 +162,10 @@ impl Copier<'_> {
     pub(super) fn run(&self, mut before: Option<LogCopy>) -> Result<Option<LogCopy>> {
         for tries_left in (0..TRIES).rev() {
             let copied = self.source.snapshot(self.name, &folder(self.source, self.name), None);
-            let copied = copied.and_then(|seen| {
-                let copy = self.copy(&seen, before.take())?;
+            let copied = copied.and_then(|log_snapshot| {
+                let copy = self.copy(&log_snapshot, before.take())?;
                 // With bounds, the next snapshot tells of a truncation.
-                Ok((self.bounds.is_some() || seen.holds(self.source)?).then_some(copy))
+                Ok((self.bounds.is_some() || log_snapshot.holds(self.source)?).then_some(copy))
             });
             let is_gone = matches!(copied, Err(Error::NotFound { .. }));
             match copied {
@@ -183,8 +183,8 @@ impl Copier<'_> {
         Ok(None)
     }
 
-    fn copy(&self, seen: &LogSnapshot, before: Option<LogCopy>) -> Result<LogCopy> {
-        let (shared, offsets) = (&seen.shared, seen.shared.offsets.snapshot());
+    fn copy(&self, log_snapshot: &LogSnapshot, before: Option<LogCopy>) -> Result<LogCopy> {
+        let (shared, offsets) = (&log_snapshot.shared, log_snapshot.shared.offsets.snapshot());
         let bounds = self.bounds.filter(|_| !planted(Bug::BackupOfManyMoments));
         let log_end = bounds.map_or(offsets.log_end, |bounds| bounds.log_end.min(offsets.log_end));
         let all = shared.segments.load_full();
@@ -194,21 +194,21 @@ impl Copier<'_> {
             topic_id: shared.topic_id,
             log_start: offsets.log_start,
             log_end,
-            high_watermark: seen.dir_state.checkpoints(self.name).high_watermark,
+            high_watermark: log_snapshot.dir_state.checkpoints(self.name).high_watermark,
             synced: shared.offsets.synced(),
             cleaned: shared.cleaned.offset(),
             remote_start: shared.remote_start.get(),
-            is_being_truncated: seen.cut.is_under_way(),
-            was_crashed: seen.dir_state.mode == Mode::Crashed,
+            is_being_truncated: log_snapshot.cut.is_under_way(),
+            was_crashed: log_snapshot.dir_state.mode == Mode::Crashed,
             segments: BTreeMap::new(),
             epochs: shared.epochs.load().entries().to_vec(),
-            cut: seen.cut.clone(),
+            cut: log_snapshot.cut.clone(),
         };
         match before.filter(|before| before.topic_id == copy.topic_id) {
-            Some(before) => self.keep(seen, wanted, before, &mut copy)?,
-            None => self.begin(seen)?,
+            Some(before) => self.keep(log_snapshot, wanted, before, &mut copy)?,
+            None => self.begin(log_snapshot)?,
         }
-        let mut companions = self.companions(seen, wanted, log_end)?;
+        let mut companions = self.companions(log_snapshot, wanted, log_end)?;
         for (number, segment) in wanted.iter().enumerate() {
             let base = segment.base_offset();
             let kept = copy.segments.remove(&base);
@@ -217,7 +217,7 @@ impl Copier<'_> {
                 kept => {
                     let end = (number + 1 == wanted.len()).then_some(log_end);
                     let names = companions.remove(&base).unwrap_or_default();
-                    self.copy_segment(seen, segment, kept, end, names)?
+                    self.copy_segment(log_snapshot, segment, kept, end, names)?
                 }
             };
             copy.segments.insert(base, made);
@@ -226,12 +226,17 @@ impl Copier<'_> {
     }
 
     /// Makes the folder anew.
-    fn begin(&self, seen: &LogSnapshot) -> Result<()> {
+    fn begin(&self, log_snapshot: &LogSnapshot) -> Result<()> {
         remove_folder(self.disk, self.to)?;
         self.disk.create_dir(self.to).map_err(|e| Error::io("create", self.to, e))?;
-        if seen.shared.topic_id.is_some() {
-            let from = seen.shared.dir.join(PARTITION_METADATA);
-            copy_file(seen.overlay.as_ref(), &from, self.disk, &self.to.join(PARTITION_METADATA))?;
+        if log_snapshot.shared.topic_id.is_some() {
+            let from = log_snapshot.shared.dir.join(PARTITION_METADATA);
+            copy_file(
+                log_snapshot.overlay.as_ref(),
+                &from,
+                self.disk,
+                &self.to.join(PARTITION_METADATA),
+            )?;
         }
         Ok(())
     }
@@ -240,14 +245,14 @@ impl Copier<'_> {
     /// has deleted since stay too, if the rest follows them without a gap: the snapshot may be older than that deletion.
     fn keep(
         &self,
-        seen: &LogSnapshot,
+        log_snapshot: &LogSnapshot,
         wanted: &[Arc<Segment>],
         before: LogCopy,
         copy: &mut LogCopy,
     ) -> Result<()> {
         let is_same = |base: i64, old: &SegmentCopy| {
             let at = wanted.binary_search_by_key(&base, |segment| segment.base_offset()).ok();
-            let now = at.and_then(|at| seen.overlay.unchanged(wanted.get(at)?.path()));
+            let now = at.and_then(|at| log_snapshot.overlay.unchanged(wanted.get(at)?.path()));
             old.of.is_some() && old.of == now.map(|(_, id)| id)
         };
         let first = wanted.first().map_or(i64::MAX, |first| first.base_offset());
@@ -276,14 +281,14 @@ impl Copier<'_> {
     /// The files that belong to each segment. Producer snapshots before the last two segments are of no use.
     fn companions(
         &self,
-        seen: &LogSnapshot,
+        log_snapshot: &LogSnapshot,
         wanted: &[Arc<Segment>],
         log_end: i64,
     ) -> Result<BTreeMap<i64, Vec<String>>> {
-        let dir = &seen.shared.dir;
+        let dir = &log_snapshot.shared.dir;
         let snapshots_from = wanted.iter().rev().nth(1).map_or(0, |segment| segment.base_offset());
         let mut found: BTreeMap<i64, Vec<String>> = BTreeMap::new();
-        for entry in seen.overlay.list(dir).map_err(|e| Error::io("list", dir, e))? {
+        for entry in log_snapshot.overlay.list(dir).map_err(|e| Error::io("list", dir, e))? {
             let offset = COMPANIONS.iter().find_map(|kind| names::base_offset(&entry.name, kind));
             let from = if entry.name.ends_with(names::SNAPSHOT) { snapshots_from } else { 0 };
             let Some(offset) = offset.filter(|at| (from..=log_end).contains(at)) else { continue };
@@ -299,7 +304,7 @@ impl Copier<'_> {
     /// Links or copies a segment with its companions. The last one has an `end`. `kept` is a beginning of it.
     fn copy_segment(
         &self,
-        seen: &LogSnapshot,
+        log_snapshot: &LogSnapshot,
         segment: &Arc<Segment>,
         kept: Option<SegmentCopy>,
         end: Option<i64>,
@@ -307,15 +312,15 @@ impl Copier<'_> {
     ) -> Result<SegmentCopy> {
         let base = segment.base_offset();
         let path = names::path(self.to, base, names::LOG);
-        let original = seen.overlay.unchanged(segment.path());
-        let prefix = end.map(|end| seen.shared.prefix(segment, end)).transpose()?;
+        let original = log_snapshot.overlay.unchanged(segment.path());
+        let prefix = end.map(|end| log_snapshot.shared.prefix(segment, end)).transpose()?;
         let bytes = u64::from(prefix.as_ref().map_or(segment.tail().bytes, |prefix| prefix.bytes));
         let is_linked = match (&kept, &original) {
             (None, Some(original)) if end.is_none() => self.link(original, &path)?,
             _ => false,
         };
         if !is_linked {
-            self.copy_bytes(seen, segment, kept.as_ref().map(|kept| kept.bytes), bytes)?;
+            self.copy_bytes(log_snapshot, segment, kept.as_ref().map(|kept| kept.bytes), bytes)?;
         }
         kept.map_or(Ok(()), |kept| kept.remove_companions(self.disk, self.to))?;
         let mut written = Vec::new();
@@ -331,8 +336,8 @@ impl Copier<'_> {
             }
         }
         for name in companions {
-            let from = seen.shared.dir.join(&name);
-            match copy_file(seen.overlay.as_ref(), &from, self.disk, &self.to.join(&name)) {
+            let from = log_snapshot.shared.dir.join(&name);
+            match copy_file(log_snapshot.overlay.as_ref(), &from, self.disk, &self.to.join(&name)) {
                 // A newer producer snapshot has taken its place, and the log says the same.
                 Err(error) if is_passing(&error) && name.ends_with(names::SNAPSHOT) => continue,
                 copied => copied?,
@@ -360,14 +365,14 @@ impl Copier<'_> {
     /// Copies a segment up to `bytes`; `there` of them are copied already.
     fn copy_bytes(
         &self,
-        seen: &LogSnapshot,
+        log_snapshot: &LogSnapshot,
         segment: &Arc<Segment>,
         there: Option<u64>,
         bytes: u64,
     ) -> Result<()> {
         let path = names::path(self.to, segment.base_offset(), names::LOG);
-        let from = segment.file(&seen.shared.open_files)?;
-        let stat = seen.overlay.stat(segment.path());
+        let from = segment.file(&log_snapshot.shared.open_files)?;
+        let stat = log_snapshot.overlay.stat(segment.path());
         let modified = stat.map_err(|e| Error::io("look at", segment.path(), e))?.modified;
         let mode = if there.is_some() { OpenMode::ReadWrite } else { OpenMode::CreateNew };
         let to = self.disk.open(&path, mode).map_err(|e| Error::io("create", &path, e))?;

@@ -11,7 +11,7 @@ use crate::config::PartitionSettings;
 use crate::error::{Error, Result};
 use crate::kv::image;
 use crate::planted::{Bug, planted};
-use crate::retention::open_terms;
+use crate::retention::open_retention_context;
 use crate::snapshot::DirSnapshot;
 use crate::topic::TopicPartition;
 use crate::view::{DirState, Source};
@@ -206,9 +206,13 @@ impl Files {
         // Before the records are copied, so that no group is ahead of them.
         let state = image::of_files(source.disk.as_ref(), &source.dir, &dir_state.replay.states)?;
         // Not those of the view, which stay as they were while their file cannot be read.
-        let terms =
-            open_terms(&source.dir, &PartitionSettings::default(), &source.clock, &source.disk)?;
-        let (settings, ()) = terms.settings.snapshot_with(|| ());
+        let retention_context = open_retention_context(
+            &source.dir,
+            &PartitionSettings::default(),
+            &source.clock,
+            &source.disk,
+        )?;
+        let (settings, ()) = retention_context.settings.snapshot_with(|| ());
         let names = dir_state.partitions.iter().filter(|(name, _)| !name.is_cluster_metadata());
         let logs = names.map(|(name, _)| (name.clone(), None)).collect();
         let snapshot = DirSnapshot { logs, settings, state, ..DirSnapshot::default() };

@@ -50,7 +50,7 @@ pub(crate) struct Compactor {
 
 /// A partition that a caller waits for.
 struct CompactionRequest {
-    owner: Box<dyn CompactionTarget>,
+    target: Box<dyn CompactionTarget>,
     answer: SyncSender<Result<CompactionRun>>,
 }
 
@@ -113,8 +113,8 @@ impl Throttle {
     }
 }
 
-fn note(owner: &dyn CompactionTarget, kind: EventKind, text: &dyn std::fmt::Display) {
-    let shared = owner.shared();
+fn note(target: &dyn CompactionTarget, kind: EventKind, text: &dyn std::fmt::Display) {
+    let shared = target.shared();
     shared.space.events.note_of(&shared.name, kind, text);
 }
 
@@ -172,8 +172,8 @@ impl Compactor {
     }
 
     /// Compacts all of a partition that can be, now. Waits for a run that is under way.
-    pub(crate) fn compact_now(&self, owner: Box<dyn CompactionTarget>) -> Result<CompactionRun> {
-        let shared = owner.shared();
+    pub(crate) fn compact_now(&self, target: Box<dyn CompactionTarget>) -> Result<CompactionRun> {
+        let shared = target.shared();
         if !shared.config.load().cleanup_policy.compacts() {
             return Err(Error::Config {
                 key: "cleanup_policy",
@@ -186,23 +186,23 @@ impl Compactor {
         let mut asked = self.asked.lock();
         let Some(waiting) = asked.as_mut() else {
             drop(asked);
-            return self.run_asked(owner.as_ref());
+            return self.run_asked(target.as_ref());
         };
         let (answer, answered) = sync_channel(1);
-        waiting.push_back(CompactionRequest { owner, answer });
+        waiting.push_back(CompactionRequest { target, answer });
         drop(asked);
         self.schedule.hurry(Job::Compact);
         answered.recv().unwrap_or_else(|_| Err(Error::Closed { what: "the engine".into() }))
     }
 
-    fn run_asked(&self, owner: &dyn CompactionTarget) -> Result<CompactionRun> {
+    fn run_asked(&self, target: &dyn CompactionTarget) -> Result<CompactionRun> {
         let _running = self.running.lock();
-        owner.sync_sealed()?;
-        self.run(owner)
+        target.sync_sealed()?;
+        self.run(target)
     }
 
     /// One partition, with what becomes of it noted.
-    fn run(&self, owner: &dyn CompactionTarget) -> Result<CompactionRun> {
+    fn run(&self, target: &dyn CompactionTarget) -> Result<CompactionRun> {
         self.throttle.begin();
         let tools = CleanerContext {
             disk: self.disk.as_ref(),
@@ -213,30 +213,30 @@ impl Compactor {
             store_points: &*self.store_points,
         };
         for _ in 0..TRIES {
-            match compact(owner, &tools) {
+            match compact(target, &tools) {
                 Ok(Outcome::Stale) => {}
                 Ok(Outcome::Done(run)) => {
                     let run = CompactionRun { finished_ms: self.now_ms(), ..run };
-                    owner.latch().succeeded(run);
+                    target.status_cell().succeeded(run);
                     if run.passes > 0 {
                         let (read, written) = (run.bytes_read, run.bytes_written);
                         let text = format_args!("{read} bytes became {written}");
-                        note(owner, EventKind::CompactionFinished, &text);
+                        note(target, EventKind::CompactionFinished, &text);
                     }
                     return Ok(run);
                 }
                 Err(error) => {
-                    let partition = &owner.shared().name;
+                    let partition = &target.shared().name;
                     tracing::warn!(%partition, %error, "compaction failed");
-                    owner.latch().failed(&error);
-                    owner.shared().note_error(&error);
-                    note(owner, EventKind::CompactionFailed, &error);
+                    target.status_cell().failed(&error);
+                    target.shared().note_error(&error);
+                    note(target, EventKind::CompactionFailed, &error);
                     return Err(error);
                 }
             }
         }
         // Somebody cuts the log all the time.
-        Err(Error::Busy { partition: owner.shared().name.to_string(), queued: 0 })
+        Err(Error::Busy { partition: target.shared().name.to_string(), queued: 0 })
     }
 
     /// From now on a thread does what callers ask for, by [`Compactor::work`]; the first look comes after `interval`.
@@ -262,10 +262,10 @@ impl Compactor {
         interval: Duration,
         partitions: impl FnOnce() -> Vec<Box<dyn CompactionTarget>>,
     ) -> Duration {
-        while let Some(CompactionRequest { owner, answer }) = self.next_asked() {
-            let done = self.run_asked(owner.as_ref());
+        while let Some(CompactionRequest { target, answer }) = self.next_asked() {
+            let done = self.run_asked(target.as_ref());
             // Before the answer: the caller finds the partition unused. It may have gone meanwhile.
-            drop(owner);
+            drop(target);
             let _ = answer.send(done);
         }
         let mut round = self.round.lock();
@@ -274,16 +274,16 @@ impl Compactor {
             // A caller that asks for one partition does not ask for the others.
             return round.at - now;
         }
-        let Some(owner) = self.dirtiest(partitions(), &round.done) else {
+        let Some(target) = self.dirtiest(partitions(), &round.done) else {
             *round = CleanerRound { at: now + interval, done: BTreeSet::new() };
             return interval;
         };
         let running = self.running.lock();
-        let run = self.run(owner.as_ref());
+        let run = self.run(target.as_ref());
         drop(running);
         // An error is in the partition's status.
         if run.is_err() || run.is_ok_and(|run| run.passes == 0) {
-            round.done.insert(owner.shared().name.clone());
+            round.done.insert(target.shared().name.clone());
         }
         Duration::ZERO
     }
@@ -300,10 +300,10 @@ impl Compactor {
     ) -> Option<Box<dyn CompactionTarget>> {
         let now_ms = self.now_ms();
         let mut best: Option<(f64, Box<dyn CompactionTarget>)> = None;
-        for owner in partitions {
-            let shared = owner.shared();
+        for target in partitions {
+            let shared = target.shared();
             let compacts = shared.config.load().cleanup_policy.compacts();
-            if !compacts || owner.latch().is_uncleanable() || done.contains(&shared.name) {
+            if !compacts || target.status_cell().is_uncleanable() || done.contains(&shared.name) {
                 continue;
             }
             let segments = shared.segments.load_full();
@@ -311,16 +311,16 @@ impl Compactor {
             let plan = match Plan::make(shared, &segments, bound, now_ms) {
                 Ok(plan) => plan,
                 Err(error) => {
-                    owner.latch().failed(&error);
+                    target.status_cell().failed(&error);
                     continue;
                 }
             };
             let ratio = plan.dirty_ratio();
             if plan.is_due(shared) && best.as_ref().is_none_or(|(most, _)| ratio > *most) {
-                best = Some((ratio, owner));
+                best = Some((ratio, target));
             }
         }
-        best.map(|(_, owner)| owner)
+        best.map(|(_, target)| target)
     }
 }
 

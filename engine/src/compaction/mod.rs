@@ -71,7 +71,7 @@ pub(crate) trait CompactionTarget: Send + Sync {
     /// Waits until all sealed segments are synced.
     fn sync_sealed(&self) -> Result<()>;
     /// What is remembered of its runs.
-    fn latch(&self) -> &StatusCell;
+    fn status_cell(&self) -> &StatusCell;
 }
 
 /// What a run works with.
@@ -97,9 +97,12 @@ pub(crate) enum Outcome {
 }
 
 /// Compacts all of a partition that can be now, in as many passes as its keys need.
-pub(crate) fn compact(owner: &dyn CompactionTarget, tools: &CleanerContext<'_>) -> Result<Outcome> {
-    let shared = owner.shared();
-    owner.order(SwapRequest::Settle)?;
+pub(crate) fn compact(
+    target: &dyn CompactionTarget,
+    tools: &CleanerContext<'_>,
+) -> Result<Outcome> {
+    let shared = target.shared();
+    target.order(SwapRequest::Settle)?;
     let cuts = shared.cleaned.cuts();
     let mut run = CompactionRun::default();
     // Read once; what comes behind is for the next run.
@@ -113,7 +116,7 @@ pub(crate) fn compact(owner: &dyn CompactionTarget, tools: &CleanerContext<'_>) 
         Err(_) if has_changed(shared, &segments, cuts) => return Ok(Outcome::Stale),
         history => history?,
     };
-    history.set_active(&owner.producers()?);
+    history.set_active(&target.producers()?);
     let mut filled =
         Some(filling.finish()).filter(|_| !history.has_aborted_from(first.first_dirty));
     let bound = history.open_from().map_or(bound, |open| open.min(bound));
@@ -131,7 +134,7 @@ pub(crate) fn compact(owner: &dyn CompactionTarget, tools: &CleanerContext<'_>) 
             tools.disk.sync_dir(&shared.dir).map_err(|e| Error::io("sync", &shared.dir, e))?;
         }
         shared.space.rewrites.on_compaction(&shared.name, plan.end);
-        let pass = Pass { owner, tools, segments: &segments, plan, history: &history, cuts };
+        let pass = Pass { target, tools, segments: &segments, plan, history: &history, cuts };
         let filled = filled.take().filter(|_| plan.is_same_range(&first));
         let state = match pass.run(&mut map, filled, &mut run) {
             Err(_) if has_changed(shared, &segments, cuts) => SwapState::Stale,
@@ -170,7 +173,7 @@ fn has_changed(shared: &LogShared, segments: &[Arc<Segment>], cuts: u64) -> bool
 
 /// One pass: as many keys as fit the map.
 struct Pass<'a> {
-    owner: &'a dyn CompactionTarget,
+    target: &'a dyn CompactionTarget,
     tools: &'a CleanerContext<'a>,
     segments: &'a [Arc<Segment>],
     plan: Plan,
@@ -186,7 +189,7 @@ impl Pass<'_> {
         filled: Option<HeaderDigests>,
         run: &mut CompactionRun,
     ) -> Result<SwapState> {
-        let shared = self.owner.shared();
+        let shared = self.target.shared();
         let walked = match filled {
             Some(walked) => walked,
             None => self.fill(map)?,
@@ -213,9 +216,9 @@ impl Pass<'_> {
             let behind = self.segments.partition_point(|segment| segment.base_offset() <= last);
             let Some(next) = self.segments.get(behind) else { break };
             let (tools, cuts, next) = (self.tools, self.cuts, next.base_offset());
-            let owner = self.owner;
+            let target = self.target;
             let swapped =
-                swap::clean_group(owner, tools, &group, next, cuts, &mut filter, &mut cleaned)?;
+                swap::clean_group(target, tools, &group, next, cuts, &mut filter, &mut cleaned)?;
             if swapped.state == SwapState::Stale {
                 return Ok(SwapState::Stale);
             }
@@ -224,7 +227,7 @@ impl Pass<'_> {
         }
         run.records_read += filter.records_read;
         run.records_kept += filter.records_kept;
-        self.owner.order(SwapRequest::Cleaned { offset: end, cuts: self.cuts })
+        self.target.order(SwapRequest::Cleaned { offset: end, cuts: self.cuts })
     }
 
     /// Puts the keys of the dirty part into the map, until they do not fit.
@@ -236,7 +239,7 @@ impl Pass<'_> {
             if !filling.begin(segment.base_offset(), next) {
                 continue;
             }
-            scan::each_batch(self.owner.shared(), segment, |batch, _| {
+            scan::each_batch(self.target.shared(), segment, |batch, _| {
                 self.tools.throttle.spend(batch.bytes().len() as u64)?;
                 let header = batch.header();
                 let failed = |fault| fault_at(segment, header, fault);

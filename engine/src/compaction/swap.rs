@@ -47,7 +47,7 @@ pub(super) struct Swapped {
 /// [`Error::NoSpace`] before anything is written if there is no room for a copy; [`Error::Damaged`] if
 /// a source is; [`Error::Io`]. Until the swap has begun nothing is left behind.
 pub(super) fn clean_group(
-    owner: &dyn CompactionTarget,
+    target: &dyn CompactionTarget,
     tools: &CleanerContext<'_>,
     group: &[Arc<Segment>],
     next_base: i64,
@@ -55,7 +55,7 @@ pub(super) fn clean_group(
     filter: &mut Filter<'_>,
     cleaned: &mut CleanedTransactions<'_>,
 ) -> Result<Swapped> {
-    let shared = owner.shared();
+    let shared = target.shared();
     let bytes: u64 = group.iter().map(|segment| u64::from(segment.tail().bytes)).sum();
     if !shared.space.has_room(bytes) {
         return Err(shared.space.error());
@@ -88,27 +88,27 @@ pub(super) fn clean_group(
     };
     let bytes = u64::from(segment.tail().bytes);
     let replacement = Replacement { segment, sources: group.to_vec(), suffixes, cuts };
-    let state = take_place(owner, tools, replacement)?;
+    let state = take_place(target, tools, replacement)?;
     Ok(Swapped { state, bytes })
 }
 
 /// Has the shard take the steps, and syncs the names after each.
 fn take_place(
-    owner: &dyn CompactionTarget,
+    target: &dyn CompactionTarget,
     tools: &CleanerContext<'_>,
     replacement: Replacement,
 ) -> Result<SwapState> {
-    let dir = &owner.shared().dir;
-    let mut state = owner.order(SwapRequest::Begin(Box::new(replacement)))?;
+    let dir = &target.shared().dir;
+    let mut state = target.order(SwapRequest::Begin(Box::new(replacement)))?;
     while state == SwapState::SyncNames {
         if !planted(Bug::SourcesBeforeNames)
             && let Err(error) = tools.disk.sync_dir(dir)
         {
             // Past the first step this undoes nothing: the swap is settled later.
-            owner.order(SwapRequest::Undo)?;
+            target.order(SwapRequest::Undo)?;
             return Err(Error::io("sync", dir, error));
         }
-        state = owner.order(SwapRequest::Next)?;
+        state = target.order(SwapRequest::Next)?;
     }
     Ok(state)
 }

@@ -110,7 +110,7 @@ impl Core {
             }
             Job::Compact => {
                 let interval = ms(self.config.compaction_interval_ms);
-                Some(self.compactor.work(interval, || self.registry.owners()))
+                Some(self.compactor.work(interval, || self.registry.compaction_targets()))
             }
             Job::Scrub => Some(self.scrub_due()),
         }
@@ -131,7 +131,7 @@ impl Core {
         self.housekeeping.hurry(Job::Recover);
         self.find_idle();
         if !self.compactor.has_begun()
-            && !self.registry.owners().is_empty()
+            && !self.registry.compaction_targets().is_empty()
             && let Err(error) = self.begin_compaction()
         {
             tracing::error!(%error, "compaction failed; retrying");

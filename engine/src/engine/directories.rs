@@ -89,7 +89,7 @@ impl Core {
             removed.map_err(|e| Error::io("remove", &entry.dir, e))?;
         }
         if is_new {
-            self.terms.settings.forget(change.topic())?;
+            self.retention_context.settings.forget(change.topic())?;
         }
         change.undo()
     }
@@ -109,7 +109,7 @@ impl Core {
         let dir = self.config.dir.join(name.to_string());
         folders::create(self.disk.as_ref(), &dir, &name)?;
         // Settings first: a folder with a topic's id is a partition, and a crash must not leave one without them.
-        let stored = self.terms.settings.created(&name, id, is_first, &config, asked);
+        let stored = self.retention_context.settings.created(&name, id, is_first, &config, asked);
         let made = stored.and_then(|()| self.make_partition(name, &dir, id, config));
         if made.is_err() {
             let _ = folders::remove(self.disk.as_ref(), &dir);

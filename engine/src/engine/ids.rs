@@ -67,7 +67,7 @@ impl Core {
         siblings
             .filter_map(of_sibling)
             .next()
-            .or_else(|| self.terms.settings.topic_id(name.topic()))
+            .or_else(|| self.retention_context.settings.topic_id(name.topic()))
             .or_else(journalled)
             .or_else(|| self.state.topic_id(name))
     }

@@ -63,9 +63,10 @@ impl Core {
         let shard = self.shards.get(number % self.shards.len());
         let shard = Arc::clone(shard.expect("the remainder is below the number of shards"));
         shard.send(Message::Adopt(slot, log));
-        let (terms, compactor) = (Arc::clone(&self.terms), Arc::clone(&self.compactor));
+        let (retention_context, compactor) =
+            (Arc::clone(&self.retention_context), Arc::clone(&self.compactor));
         let engine: Weak<Core> = Weak::clone(&self.me);
-        Ok((Partition::new(shared, shard, slot, terms, compactor, engine), report))
+        Ok((Partition::new(shared, shard, slot, retention_context, compactor, engine), report))
     }
 
     fn open_log(
@@ -76,7 +77,8 @@ impl Core {
         replay: Option<&Replay>,
     ) -> Result<(Arc<LogShared>, Box<Log>, RecoveryReport)> {
         let id = self.topic_id_on_disk(entry)?;
-        let config = config.unwrap_or_else(|| self.terms.settings.effective(&entry.name, id));
+        let config =
+            config.unwrap_or_else(|| self.retention_context.settings.effective(&entry.name, id));
         // What a host left was mended when this engine opened it first.
         let synced = self.hosted.as_ref().filter(|_| mode != Mode::Parked);
         let (mode, checkpoints, hosted) = as_hosted(synced, &entry.name, mode, entry.found());

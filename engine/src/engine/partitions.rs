@@ -64,7 +64,7 @@ impl Engine {
         settings: &SettingsChange,
     ) -> Result<Partition> {
         self.make_one(topic, partition, id, |name| {
-            let (core, stored) = (&self.core, &self.core.terms.settings);
+            let (core, stored) = (&self.core, &self.core.retention_context.settings);
             match core.registry.any_of_topic(topic) {
                 Some(sibling) => {
                     stored.of_new_beside(name, core.topic_id_on_disk(&sibling)?, settings)
@@ -121,11 +121,11 @@ impl Engine {
         let mut change = core.topic_changes.begin(topic);
         let entry = core.registry.get(&name)?;
         // Before it goes: another one of that name would have the same topic's id, and be held by them.
-        core.terms.pins.forget_partition(&name)?;
+        core.retention_context.pins.forget_partition(&name)?;
         core.removed.lock().insert(name);
         core.delete_partitions(&mut change, &[entry])?;
         if core.registry.any_of_topic(topic).is_none() {
-            core.terms.settings.forget(topic)?;
+            core.retention_context.settings.forget(topic)?;
         }
         Ok(())
     }
@@ -146,13 +146,13 @@ impl Engine {
         if let Err(error) = core.open_entry(&entry).and_then(|log| log.close(None)) {
             tracing::debug!(partition = %name, %error, "a log becomes a stray without a close");
         }
-        core.terms.pins.forget_partition(&name)?;
+        core.retention_context.pins.forget_partition(&name)?;
         core.removed.lock().insert(name.clone());
         core.registry.remove_all(std::slice::from_ref(&entry));
         let folder = core.take_away(&entry, &folders::stray_name(&name))?;
         core.sync_dir()?;
         if core.registry.any_of_topic(topic).is_none() {
-            core.terms.settings.forget(topic)?;
+            core.retention_context.settings.forget(topic)?;
         }
         Ok(folder)
     }

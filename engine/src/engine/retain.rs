@@ -91,7 +91,7 @@ impl Engine {
             }
             // Making many takes a while, and a host that closes the engine does not wait for all.
             self.check_open()?;
-            core.terms.settings.of_new(name, settings)
+            core.retention_context.settings.of_new(name, settings)
         })
     }
 
@@ -118,7 +118,7 @@ impl Engine {
         let (id, none) = (core.topic_id_on_disk(last)?, SettingsChange::new());
         core.create_partitions(&mut change, first..count, None, None, |name| {
             self.check_open()?;
-            core.terms.settings.of_new_beside(name, id, &none)
+            core.retention_context.settings.of_new_beside(name, id, &none)
         })
     }
 
@@ -136,7 +136,7 @@ impl Engine {
             return Err(Error::NotFound { what: format!("topic {topic}") });
         };
         let id = core.topic_id_on_disk(first)?;
-        core.terms.settings.change(topic, id, None, change)?;
+        core.retention_context.settings.change(topic, id, None, change)?;
         for partition in entries.iter().filter_map(|entry| entry.touched()) {
             partition.take_settings();
         }
@@ -164,13 +164,13 @@ impl Engine {
                 all.push((*topic, core.topic_id(&any)?, defaults));
             }
         }
-        core.terms.settings.take_hosts(&all)?;
+        core.retention_context.settings.take_hosts(&all)?;
         for entry in all.iter().flat_map(|(topic, ..)| core.registry.of_topic(topic)) {
             if let Some(partition) = entry.touched() {
                 partition.take_settings();
             }
         }
-        core.terms.settings.store_raised_retention()
+        core.retention_context.settings.store_raised_retention()
     }
 
     /// True if Loglane created the topic, and false if another program did, such as Kafka.
@@ -179,7 +179,7 @@ impl Engine {
     /// As [`Engine::topic_settings`].
     pub fn has_created(&self, topic: &str) -> Result<bool> {
         let (name, id) = self.any_partition(topic)?;
-        Ok(self.core.terms.settings.is_ours(&name, id))
+        Ok(self.core.retention_context.settings.is_ours(&name, id))
     }
 
     /// The names of the engine's defaults that would delete records, and that some partition of this topic does not take over
@@ -192,14 +192,14 @@ impl Engine {
         let entries = core.registry.of_topic(topic);
         Ok(entries
             .iter()
-            .flat_map(|entry| core.terms.settings.unapplied(&entry.name, id))
+            .flat_map(|entry| core.retention_context.settings.unapplied(&entry.name, id))
             .collect())
     }
 
     /// The topics that have the setting `cleanup_paused_by`, with its value.
     #[must_use]
     pub fn paused_topics(&self) -> BTreeMap<String, String> {
-        self.core.terms.settings.paused()
+        self.core.retention_context.settings.paused()
     }
 
     /// What holds for the partitions of a topic that have no settings of their own, by name, in the order of their names.
@@ -209,7 +209,7 @@ impl Engine {
     /// [`Error::NotFound`], [`Error::Io`].
     pub fn topic_settings(&self, topic: &str) -> Result<Vec<(&'static str, String)>> {
         let (name, id) = self.any_partition(topic)?;
-        Ok(all_of(&self.core.terms.settings.effective(&name, id)))
+        Ok(all_of(&self.core.retention_context.settings.effective(&name, id)))
     }
 
     /// The settings that are stored for a topic, by name.
@@ -218,7 +218,7 @@ impl Engine {
     /// As [`Engine::topic_settings`].
     pub fn stored_topic_settings(&self, topic: &str) -> Result<BTreeMap<String, String>> {
         let (name, id) = self.any_partition(topic)?;
-        Ok(self.core.terms.settings.stored(&name, id))
+        Ok(self.core.retention_context.settings.stored(&name, id))
     }
 
     /// A name that no partition has whose settings differ from the topic's, and the topic's id.
@@ -267,7 +267,7 @@ impl Core {
     pub(super) fn retain(&self) -> Round {
         let open = |entry: &Entry| self.open_entry(entry);
         let scope = Scope {
-            terms: &self.terms,
+            retention_context: &self.retention_context,
             disk: self.disk.as_ref(),
             registry: &self.registry,
             total_bytes: self.config.retention_total_bytes,
@@ -278,7 +278,7 @@ impl Core {
         if self.space.is_low() {
             self.deleter.unlink_early();
         }
-        if let Err(error) = self.terms.settings.store_raised_retention() {
+        if let Err(error) = self.retention_context.settings.store_raised_retention() {
             tracing::warn!(%error, "a raised retention_ms is still not stored; another program would delete by the old one");
         }
         round

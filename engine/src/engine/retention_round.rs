@@ -40,7 +40,7 @@ pub(crate) type Opener<'a> = dyn Fn(&Entry) -> Result<Partition> + 'a;
 
 /// What a round works on.
 pub(crate) struct Scope<'a> {
-    pub(crate) terms: &'a RetentionContext,
+    pub(crate) retention_context: &'a RetentionContext,
     pub(crate) disk: &'a dyn Disk,
     pub(crate) registry: &'a Registry,
     /// Most bytes of all `.log` files together.
@@ -64,7 +64,9 @@ impl Scope<'_> {
         if let Some(limit) = self.total_bytes {
             self.keep_total(limit, &mut round, is_stopping);
         }
-        if let Err(error) = self.terms.pins.drop_expired(self.terms.clock.now_ms()) {
+        if let Err(error) =
+            self.retention_context.pins.drop_expired(self.retention_context.clock.now_ms())
+        {
             tracing::warn!(%error, "cannot remove expired pins from their file; they have no effect");
         }
         round
@@ -87,18 +89,20 @@ impl Scope<'_> {
 
     fn is_worth_opening(&self, entry: &Entry) -> Result<bool> {
         let id = checkpoint::read_topic_id(self.disk, &entry.dir)?;
-        let settings = self.terms.settings.effective(&entry.name, id);
+        let settings = self.retention_context.settings.effective(&entry.name, id);
         let limits = Limits::of(&settings.to_config());
         // A partition that was open since is parked only when it has nothing to compact.
         let may_be_dirty = entry.touched().is_none()
             && settings.cleanup_policy.compacts()
-            && self.terms.settings.compacts_by_itself(&entry.name, id);
+            && self.retention_context.settings.compacts_by_itself(&entry.name, id);
         if limits.is_none() && !may_be_dirty {
             return Ok(false);
         }
-        let now_ms = self.terms.clock.now_ms();
-        let pinned =
-            self.terms.pins.floor(TopicIdPartition { name: &entry.name, topic_id: id }, now_ms);
+        let now_ms = self.retention_context.clock.now_ms();
+        let pinned = self
+            .retention_context
+            .pins
+            .floor(TopicIdPartition { name: &entry.name, topic_id: id }, now_ms);
         let on_disk = dormant::read(self.disk, &entry.dir)?;
         Ok(on_disk.is_some_and(|on_disk| {
             let cleaned = entry.found().cleaned;
@@ -118,7 +122,7 @@ impl Scope<'_> {
                 Ok(Some((bytes, first))) => {
                     total += bytes;
                     match checkpoint::read_topic_id(self.disk, &entry.dir) {
-                        Ok(id) if self.terms.settings.gives_room(&entry.name, id) => {
+                        Ok(id) if self.retention_context.settings.gives_room(&entry.name, id) => {
                             oldest.push(Reverse((first, at)));
                         }
                         Ok(_) => {}
@@ -173,7 +177,7 @@ impl Scope<'_> {
         let segments = shared.segments.load_full();
         let log_end = shared.offsets.log_end();
         let bytes = segments.iter().map(|s| u64::from(s.tail().bytes)).sum();
-        let first = facts::of_segments(shared, &segments, log_end, facts::Effort::Look)
+        let first = facts::of_segments(shared, &segments, log_end, facts::Effort::ReadOnly)
             .next()
             .transpose()?;
         Ok(first.map(|first| (bytes, OldestSegment::new(&first))))

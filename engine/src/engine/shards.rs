@@ -70,12 +70,12 @@ impl Shards<'_> {
                     file_bytes: self.config.journal_file_bytes(),
                     beside: threads != Threads::Caller,
                 },
-                alive: HealthProbe::new(self.disk.as_ref(), dir, number)
+                health_probe: HealthProbe::new(self.disk.as_ref(), dir, number)
                     .map_err(|e| Error::io("create a file in", dir, e))?,
                 old_journals: Arc::clone(self.old_journals),
                 state: Arc::clone(self.state),
                 events: Arc::clone(&self.space.events),
-                owner: Arc::clone(&self.space.dir_fence),
+                dir_fence: Arc::clone(&self.space.dir_fence),
                 engine: self.engine,
                 retired,
                 store_recovery_points: Arc::new(move || points_to.write_checkpoints(&points_of)),

@@ -51,7 +51,7 @@ impl Core {
         // The locks come before the barrier: their holders may wait for the disk, and appends must not.
         self.registry.while_locked(|entries| {
             let read_bounds = || -> Vec<_> { entries.iter().map(|entry| entry.bounds()).collect() };
-            let (settings, found) = self.terms.settings.snapshot_with(|| {
+            let (settings, found) = self.retention_context.settings.snapshot_with(|| {
                 self.state.snapshot_with(|| self.space.barrier.while_closed(read_bounds))
             });
             let (state, bounds) = found?;

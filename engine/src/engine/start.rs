@@ -22,7 +22,7 @@ use crate::longpoll::LongPolls;
 use crate::membership::{self, Membership};
 use crate::recovery::Mode;
 use crate::registry::{Entry, Registry};
-use crate::retention::{RetentionContext, open_terms};
+use crate::retention::{RetentionContext, open_retention_context};
 use crate::schedule::Schedule;
 use crate::scrub::Scrubber;
 use crate::segment::{OpenFiles, Windows};
@@ -142,11 +142,14 @@ impl PreviousRun {
     }
 
     /// Forgets what is stored of topics that are gone with the crash.
-    fn forget_topics(&self, terms: &RetentionContext) {
+    fn forget_topics(&self, retention_context: &RetentionContext) {
         let is_there =
             |topic: &str| self.names.partitions.iter().any(|(name, _)| name.topic() == topic);
         for Intent { topic, .. } in self.interrupted.iter().filter(|it| !is_there(&it.topic)) {
-            if let Err(error) = terms.settings.forget(topic).and_then(|()| terms.pins.forget(topic))
+            if let Err(error) = retention_context
+                .settings
+                .forget(topic)
+                .and_then(|()| retention_context.pins.forget(topic))
             {
                 // It means nothing for another topic of that name, which has another id.
                 tracing::warn!(topic, %error, "cannot remove the settings or pins of a deleted topic");
@@ -271,7 +274,7 @@ impl Engine {
         let (dir, clock) = (config.dir.clone(), Arc::clone(&config.clock));
         let open = Open { lock: lock.map(Arc::new), _here: OpenHere::begin() };
         let mut left = PreviousRun::read(disk.as_ref(), &dir, more.cluster_member)?;
-        let terms = Arc::new(open_terms(&dir, &defaults, &clock, &disk)?);
+        let retention_context = Arc::new(open_retention_context(&dir, &defaults, &clock, &disk)?);
         let reserve = config.reserve_bytes;
         let space = Arc::new(Space::open(Arc::clone(&disk), Arc::clone(&clock), &dir, reserve)?);
         let open_files = open_files(&config, &disk, threads);
@@ -280,8 +283,8 @@ impl Engine {
             checkpointer_and_deleter(&config, &disk, &housekeeping, &space);
         let session = left.session();
         let state = Arc::new(left.take_over(&disk, &dir, &session)?);
-        terms.settings.take_defaults();
-        left.forget_topics(&terms);
+        retention_context.settings.take_defaults();
+        left.forget_topics(&retention_context);
         left.offsets.tell(&space.events, left.mode, &left.names);
         checkpointer.on_deleted(left.offsets.without(&left.names));
         let registry = left.registry();
@@ -321,7 +324,7 @@ impl Engine {
             topic_changes,
             checkpointer,
             deleter,
-            terms,
+            retention_context,
             retention_runner,
             outstanding,
             polls,

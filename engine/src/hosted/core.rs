@@ -14,7 +14,7 @@ use crate::hosts::{self, SYNCED, synced_of};
 use crate::io::{Clock, Disk, FileRef, HealthProbe, OpenMode};
 use crate::journal::{
     self, Availability, CATCH_UP_BYTES_MAX, Committer, EntryKind, EntryRef, FILES, FileMaker,
-    JournalFiles, JournalOrder, Mark, Reaped, is_journal_name, session_of,
+    JournalFiles, JournalFilesRequest, Mark, Reaped, is_journal_name, session_of,
 };
 use crate::offset::FilePosition;
 use crate::planted::{Bug, planted};
@@ -147,9 +147,9 @@ impl Core {
             beside: threads == Threads::Own,
         };
         let files = first_files(&maker, &paths)?;
-        let alive = HealthProbe::new(disk.as_ref(), &dir, 0)
+        let health_probe = HealthProbe::new(disk.as_ref(), &dir, 0)
             .map_err(|e| Error::io("create a file in", &dir, e))?;
-        let mut commit = Committer::new(0, lane, maker, alive, FRAME_BYTES_WORTH);
+        let mut commit = Committer::new(0, lane, maker, health_probe, FRAME_BYTES_WORTH);
         commit.add_files(files);
         let core = Core {
             shared: Arc::new(Shared::new(dir.clone(), waker)),
@@ -574,7 +574,7 @@ fn first_files(maker: &FileMaker, left: &[PathBuf]) -> Result<JournalFiles> {
     if let Some(files) = journal::take_files(disk, dir, maker.session, left, maker.file_bytes)? {
         return Ok(files);
     }
-    let order = JournalOrder { have: 0, file_bytes: None };
+    let order = JournalFilesRequest { have: 0, file_bytes: None };
     journal::create_files(disk, (dir, maker.session, 0), order, maker.file_bytes, &|| true)
 }
 

@@ -114,16 +114,17 @@ mod tests {
     fn a_file_system_that_has_stopped_goes_on_only_when_it_changes_something() {
         let world = SimWorld::new(1);
         world.make_dir_all("/data");
-        let mut alive = HealthProbe::new(world.disk().as_ref(), Path::new("/data"), 0).unwrap();
-        alive.check().unwrap();
+        let mut health_probe =
+            HealthProbe::new(world.disk().as_ref(), Path::new("/data"), 0).unwrap();
+        health_probe.check().unwrap();
         world.fail_at(world.ios(), libc::ENOSPC);
-        alive.check().expect("no room says nothing about a sync");
+        health_probe.check().expect("no room says nothing about a sync");
         world.fail_at(world.ios(), libc::EROFS);
-        assert!(alive.check().is_err());
+        assert!(health_probe.check().is_err());
         world.fail_at(world.ios(), libc::ENOSPC);
-        assert!(alive.check().is_err(), "it was read-only before it was full");
-        let before = alive.resumed();
-        alive.check().expect("it was made writable");
-        assert_ne!(alive.resumed(), before, "syncs that began before are not believed");
+        assert!(health_probe.check().is_err(), "it was read-only before it was full");
+        let before = health_probe.resumed();
+        health_probe.check().expect("it was made writable");
+        assert_ne!(health_probe.resumed(), before, "syncs that began before are not believed");
     }
 }

@@ -251,8 +251,8 @@ impl File for FaultyFile {
     }
 
     #[allow(private_interfaces, reason = "as in the trait")]
-    fn look_by(&self, looks: &Arc<MmapReads>) {
-        self.inner.look_by(looks);
+    fn look_by(&self, mmap_reads: &Arc<MmapReads>) {
+        self.inner.look_by(mmap_reads);
     }
 
     fn fd(&self) -> Option<BorrowedFd<'_>> {

@@ -60,8 +60,8 @@ pub(super) struct MmapPolicy {
     /// Bytes that may be mapped for appends, or why they are not.
     pub(super) windows: Result<u64, String>,
     /// True if files are mapped for reads.
-    pub(super) looks: bool,
-    pub(super) terms: MmapConstraints,
+    pub(super) mmap_reads: bool,
+    pub(super) constraints: MmapConstraints,
 }
 
 /// What each mapping of a file has to meet.
@@ -77,7 +77,7 @@ impl MmapPolicy {
         let file_system = rustix::fs::statfs(dir).map(|found| type_of(&found));
         let variable = std::env::var(MAPPED_VARIABLE).ok();
         let choice = choose(options.choice, variable.as_deref());
-        let looks =
+        let mmap_reads =
             choice.and_then(|choice| {
                 check_kernel()?;
                 match file_system.map_err(|e| e.to_string())? {
@@ -86,7 +86,7 @@ impl MmapPolicy {
                         .into()),
                 }
             });
-        let windows = looks.clone().and_then(|choice| match (choice, file_system) {
+        let windows = mmap_reads.clone().and_then(|choice| match (choice, file_system) {
             (MappedChoice::Auto, Ok(XFS)) => Err(
                 "XFS raises SIGBUS for mapped appends when it stops or fills up; the option mapped=on maps them anyway"
                     .into(),
@@ -94,8 +94,8 @@ impl MmapPolicy {
             _ => Ok((memory_bytes() / WINDOW_PART).min(WINDOW_BYTES_MAX)),
         });
         let limits = Limits::new(options.count_max, options.bytes_max);
-        let terms = MmapConstraints { limits, file_system: file_system.ok() };
-        MmapPolicy { windows, looks: looks.is_ok(), terms }
+        let constraints = MmapConstraints { limits, file_system: file_system.ok() };
+        MmapPolicy { windows, mmap_reads: mmap_reads.is_ok(), constraints }
     }
 }
 
@@ -115,12 +115,15 @@ impl MmapConstraints {
     /// For files in a directory, on a budget of their own. `None` where nothing is mapped; then the test is skipped.
     #[cfg(test)]
     pub(super) fn apart(dir: &Path, count_max: u32, bytes_max: u64) -> Option<MmapConstraints> {
-        let offer = MmapPolicy::new(
+        let mmap_policy = MmapPolicy::new(
             dir,
             MappingOptions { choice: MappedChoice::On, ..MappingOptions::DEFAULT },
         );
-        offer.windows.inspect_err(|reason| crate::skip::skipped(reason)).ok()?;
-        Some(MmapConstraints { limits: Limits::apart(count_max, bytes_max), ..offer.terms })
+        mmap_policy.windows.inspect_err(|reason| crate::skip::skipped(reason)).ok()?;
+        Some(MmapConstraints {
+            limits: Limits::apart(count_max, bytes_max),
+            ..mmap_policy.constraints
+        })
     }
 }
 

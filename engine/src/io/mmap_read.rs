@@ -75,7 +75,7 @@ impl MappedFiles {
     }
 
     /// Takes room in the budget for a file, from cold files if there is no other. It waits for no lock: the file asks again if it stays hot.
-    fn admit(&self, looks: &Arc<MmapReads>, length: usize, limits: &Limits) -> Option<Share> {
+    fn admit(&self, mmap_reads: &Arc<MmapReads>, length: usize, limits: &Limits) -> Option<Share> {
         let mut list = self.0.try_lock()?;
         if list.files.len() >= list.prune_at {
             list.files.retain(|file| file.strong_count() > 0);
@@ -94,8 +94,8 @@ impl MappedFiles {
                 list.files.push_back(Arc::downgrade(&other));
             }
         }
-        if share.is_some() && !looks.is_listed.swap(true, Ordering::Relaxed) {
-            list.files.push_back(Arc::downgrade(looks));
+        if share.is_some() && !mmap_reads.is_listed.swap(true, Ordering::Relaxed) {
+            list.files.push_back(Arc::downgrade(mmap_reads));
         }
         share
     }
@@ -118,12 +118,12 @@ impl MmapReads {
     #[inline]
     pub(super) fn read(
         self: &Arc<Self>,
-        (file, terms): (&File, &MmapConstraints),
+        (file, constraints): (&File, &MmapConstraints),
         buf: &mut [u8],
         position: u64,
     ) -> bool {
         buf.len() <= SMALL_BYTES
-            && self.read_mapped((file, terms), position, buf.len(), &mut |bytes| {
+            && self.read_mapped((file, constraints), position, buf.len(), &mut |bytes| {
                 buf.copy_from_slice(bytes)
             })
     }
@@ -132,13 +132,13 @@ impl MmapReads {
     #[inline]
     pub(super) fn read_mapped(
         self: &Arc<Self>,
-        (file, terms): (&File, &MmapConstraints),
+        (file, constraints): (&File, &MmapConstraints),
         position: u64,
         length: usize,
         see: &mut dyn FnMut(&[u8]),
     ) -> bool {
         if self.reads.fetch_add(1, Ordering::Relaxed).is_multiple_of(READS) {
-            self.decide(file, terms);
+            self.decide(file, constraints);
         }
         let Ok(from) = usize::try_from(position) else { return false };
         if !self.are_cheap() {
@@ -157,7 +157,7 @@ impl MmapReads {
 
     /// Maps the file if it is read often and longer than what is mapped, and lets go of it if it is not.
     #[cold]
-    fn decide(self: &Arc<Self>, file: &File, terms: &MmapConstraints) {
+    fn decide(self: &Arc<Self>, file: &File, constraints: &MmapConstraints) {
         let now = low_half(milliseconds());
         let took = now.wrapping_sub(self.decided.swap(now, Ordering::Relaxed));
         let Some(mut mapped) = self.mapped.try_write() else { return };
@@ -172,12 +172,12 @@ impl MmapReads {
             let length = file.metadata().map_or(0, |metadata| metadata.len());
             let length = usize::try_from(length).unwrap_or(0) / PAGE_BYTES * PAGE_BYTES;
             if length >= known + if known == 0 { PAGE_BYTES } else { GROWN_BYTES }
-                && terms.limits.allow(length)
-                && terms.check(file).is_ok()
+                && constraints.limits.allow(length)
+                && constraints.check(file).is_ok()
             {
                 // The new mapping may need the room of the old one.
                 *mapped = None;
-                let share = terms.limits.files().admit(self, length, &terms.limits);
+                let share = constraints.limits.files().admit(self, length, &constraints.limits);
                 *mapped = share.and_then(|share| Mapped::new(file, share));
             }
         }
@@ -285,9 +285,9 @@ mod tests {
         let file = disk.open(&dir.join("file"), OpenMode::CreateOrTruncate).unwrap();
         let bytes: Vec<u8> = (0..BYTES).map(byte_at).collect();
         file.write_all_at(&bytes, 0).unwrap();
-        let looks = Arc::<MmapReads>::default();
-        file.look_by(&looks);
-        Some((file, looks))
+        let mmap_reads = Arc::<MmapReads>::default();
+        file.look_by(&mmap_reads);
+        Some((file, mmap_reads))
     }
 
     fn check(file: &FileRef, position: usize, length: usize) {
@@ -301,7 +301,7 @@ mod tests {
     fn what_is_read_from_memory_is_what_the_file_has() {
         let dir = tempfile::tempdir().unwrap();
         let disk = open(dir.path(), BackendChoice::Plain).unwrap();
-        let Some((file, looks)) = looked_at(disk.as_ref(), dir.path()) else { return };
+        let Some((file, mmap_reads)) = looked_at(disk.as_ref(), dir.path()) else { return };
         let mut random = crate::io::sim::Rng::new(7);
         for _ in 0..20_000 {
             let length = 1 + random.below(6000) as usize;
@@ -313,7 +313,7 @@ mod tests {
         file.write_all_at(&more, BYTES as u64).unwrap();
         check(&file, BYTES - 100, 5100);
         assert_eq!(file.read_at(&mut [0; 10], BYTES as u64 + 5000).unwrap(), 0);
-        looks.stop();
+        mmap_reads.stop();
         assert!(!file.has_cheap_reads());
         file.set_len(10).unwrap();
         assert_eq!(file.read_at(&mut [0; 100], 0).unwrap(), 10);
@@ -330,16 +330,16 @@ mod tests {
             Sevens(file, Arc::default())
         }
 
-        fn read(&self, terms: &MmapConstraints, position: u64) -> bool {
+        fn read(&self, constraints: &MmapConstraints, position: u64) -> bool {
             let mut bytes = [0; 100];
-            let is_read = self.1.read((&self.0, terms), &mut bytes, position);
+            let is_read = self.1.read((&self.0, constraints), &mut bytes, position);
             assert!(!is_read || bytes == [7; 100]);
             is_read
         }
 
         /// Reads it often. True if it is mapped then.
-        fn heat(&self, terms: &MmapConstraints) -> bool {
-            (0..8 * READS).any(|_| self.read(terms, 0))
+        fn heat(&self, constraints: &MmapConstraints) -> bool {
+            (0..8 * READS).any(|_| self.read(constraints, 0))
         }
 
         /// As if its last reads had been so many milliseconds ago.
@@ -350,54 +350,55 @@ mod tests {
 
     #[test]
     fn a_look_at_a_file_that_somebody_has_truncated_fails_and_the_rest_is_mapped_anew() {
-        let Some(terms) = MmapConstraints::apart(&std::env::temp_dir(), 2, u64::MAX) else {
+        let Some(constraints) = MmapConstraints::apart(&std::env::temp_dir(), 2, u64::MAX) else {
             return;
         };
         let file = Sevens::new(CHUNK_BYTES);
-        assert!(file.heat(&terms));
+        assert!(file.heat(&constraints));
         // In the middle of the look, so that no question to the kernel can foresee it.
         let mut seen = Vec::new();
         let mut see = |bytes: &[u8]| {
             file.0.set_len(PAGE_BYTES as u64).unwrap();
             seen = bytes.to_vec();
         };
-        assert!(!file.1.read_mapped((&file.0, &terms), 2 * PAGE_BYTES as u64, 100, &mut see));
+        assert!(!file.1.read_mapped((&file.0, &constraints), 2 * PAGE_BYTES as u64, 100, &mut see));
         assert_eq!(seen, [0; 100]);
-        assert!(file.heat(&terms));
-        assert!(!file.read(&terms, 2 * PAGE_BYTES as u64));
+        assert!(file.heat(&constraints));
+        assert!(!file.read(&constraints, 2 * PAGE_BYTES as u64));
     }
 
     #[test]
     fn a_hot_file_takes_the_mapping_of_a_cold_one_and_not_that_of_a_hot_one() {
         // Room for two files, by their number and then by their bytes.
         for (count, bytes) in [(4, u64::MAX), (100, 4 * CHUNK_BYTES as u64)] {
-            let Some(terms) = MmapConstraints::apart(&std::env::temp_dir(), count, bytes) else {
+            let Some(constraints) = MmapConstraints::apart(&std::env::temp_dir(), count, bytes)
+            else {
                 return;
             };
             let [first, second, third] = [(); 3].map(|()| Sevens::new(CHUNK_BYTES));
-            assert!(first.heat(&terms) && second.heat(&terms));
+            assert!(first.heat(&constraints) && second.heat(&constraints));
             for _ in 0..8 * READS {
                 first.was_read(0);
                 second.was_read(0);
-                assert!(!third.read(&terms, 0));
+                assert!(!third.read(&constraints, 0));
             }
             second.was_read(COLD * READS + 1);
-            assert!(third.heat(&terms));
+            assert!(third.heat(&constraints));
             assert!(first.1.are_cheap() && !second.1.are_cheap());
             drop(first);
-            assert!(second.heat(&terms), "a file that is gone has given its room back");
+            assert!(second.heat(&constraints), "a file that is gone has given its room back");
         }
     }
 
     #[test]
     fn the_list_of_mapped_files_forgets_those_that_are_gone() {
-        let Some(terms) = MmapConstraints::apart(&std::env::temp_dir(), 100, u64::MAX) else {
+        let Some(constraints) = MmapConstraints::apart(&std::env::temp_dir(), 100, u64::MAX) else {
             return;
         };
         for _ in 0..20 {
-            assert!(Sevens::new(PAGE_BYTES).heat(&terms));
+            assert!(Sevens::new(PAGE_BYTES).heat(&constraints));
         }
-        assert_eq!(terms.limits.files().0.lock().files.len(), 1);
+        assert_eq!(constraints.limits.files().0.lock().files.len(), 1);
     }
 
     #[test]
@@ -405,7 +406,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let disk = open(dir.path(), BackendChoice::Plain).unwrap();
         for round in 0..20 {
-            let Some((file, looks)) = looked_at(disk.as_ref(), dir.path()) else { return };
+            let Some((file, mmap_reads)) = looked_at(disk.as_ref(), dir.path()) else { return };
             std::thread::scope(|scope| {
                 for thread in 0..2 {
                     let file = &file;
@@ -419,7 +420,7 @@ mod tests {
                 while !file.has_cheap_reads() {
                     std::thread::yield_now();
                 }
-                looks.stop();
+                mmap_reads.stop();
                 file.set_len(0).unwrap();
             });
         }

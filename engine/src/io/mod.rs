@@ -279,8 +279,8 @@ pub trait File: Send + Sync + Debug {
     /// Has small reads look into memory where they can. Whoever cuts bytes off the file stops them first.
     #[doc(hidden)]
     #[allow(private_interfaces, reason = "for the segments of an engine")]
-    fn look_by(&self, looks: &Arc<MmapReads>) {
-        let _ = looks;
+    fn look_by(&self, mmap_reads: &Arc<MmapReads>) {
+        let _ = mmap_reads;
     }
     /// Shows a stretch where it is, if it is in memory. False if it is not, or if the disk lost it meanwhile: then `see` may have been shown
     /// zeros, and nothing that it has found counts. So `see` must not run code of the host.

@@ -49,7 +49,7 @@ pub(super) struct StdDisk {
     /// What one call can sync.
     all: Option<FileSystem>,
     /// What is mapped.
-    offer: MmapPolicy,
+    mmap_policy: MmapPolicy,
 }
 
 /// Picks a backend; see [`super::open`].
@@ -63,9 +63,9 @@ pub(super) fn open(
     let variable = variable.as_ref().map(|value| value.to_string_lossy());
     let (backend, required) = choose(choice, variable.as_deref(), || ring::probe(dir))?;
     tracing::debug!(backend = backend.kind.name(), reason = backend.reason, "picked a backend");
-    let (pool, all, offer) =
+    let (pool, all, mmap_policy) =
         (Arc::new(Pool::new()), FileSystem::of(dir), MmapPolicy::new(dir, mapping));
-    Ok(Arc::new(StdDisk { names, backend, required, pool, all, offer }))
+    Ok(Arc::new(StdDisk { names, backend, required, pool, all, mmap_policy }))
 }
 
 /// The choice itself, and whether it was the host's own.
@@ -149,7 +149,7 @@ impl StdDisk {
 impl Disk for StdDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<FileRef> {
         limit::refresh();
-        Ok(Arc::new(StdFile::new(self.names.open(path, mode)?, Some(self.offer.terms))))
+        Ok(Arc::new(StdFile::new(self.names.open(path, mode)?, Some(self.mmap_policy.constraints))))
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
@@ -224,11 +224,11 @@ impl Disk for StdDisk {
     }
 
     fn offers_windows(&self) -> Result<u64, String> {
-        self.offer.windows.clone()
+        self.mmap_policy.windows.clone()
     }
 
     fn offers_looks(&self) -> bool {
-        self.offer.looks
+        self.mmap_policy.mmap_reads
     }
 
     fn backend(&self) -> &Backend {
@@ -240,21 +240,23 @@ impl Disk for StdDisk {
 #[derive(Debug)]
 struct StdFile {
     file: fs::File,
-    looks: OnceLock<Arc<MmapReads>>,
+    mmap_reads: OnceLock<Arc<MmapReads>>,
     /// `None` for a file that is never mapped.
-    terms: Option<MmapConstraints>,
+    constraints: Option<MmapConstraints>,
 }
 
 impl StdFile {
-    fn new(file: fs::File, terms: Option<MmapConstraints>) -> StdFile {
-        StdFile { file, looks: OnceLock::new(), terms }
+    fn new(file: fs::File, constraints: Option<MmapConstraints>) -> StdFile {
+        StdFile { file, mmap_reads: OnceLock::new(), constraints }
     }
 
     /// Reads all of `buf` from a mapping, if there is one.
     #[inline]
     fn read_mapped(&self, buf: &mut [u8], position: u64) -> bool {
-        let mapped = self.looks.get().zip(self.terms.as_ref());
-        mapped.is_some_and(|(looks, terms)| looks.read((&self.file, terms), buf, position))
+        let mapped = self.mmap_reads.get().zip(self.constraints.as_ref());
+        mapped.is_some_and(|(mmap_reads, constraints)| {
+            mmap_reads.read((&self.file, constraints), buf, position)
+        })
     }
 }
 
@@ -335,24 +337,24 @@ impl File for StdFile {
     }
 
     fn window(&self, position: u64, length: u64) -> io::Result<Box<dyn Window>> {
-        let terms = self.terms.as_ref().ok_or(io::ErrorKind::Unsupported)?;
-        Ok(Box::new(Mapping::new(&self.file, position, length, terms)?))
+        let constraints = self.constraints.as_ref().ok_or(io::ErrorKind::Unsupported)?;
+        Ok(Box::new(Mapping::new(&self.file, position, length, constraints)?))
     }
 
     #[allow(private_interfaces, reason = "as in the trait")]
-    fn look_by(&self, looks: &Arc<MmapReads>) {
-        let _ = self.looks.set(Arc::clone(looks));
+    fn look_by(&self, mmap_reads: &Arc<MmapReads>) {
+        let _ = self.mmap_reads.set(Arc::clone(mmap_reads));
     }
 
     fn look(&self, position: u64, length: usize, see: &mut dyn FnMut(&[u8])) -> bool {
-        let mapped = self.looks.get().zip(self.terms.as_ref());
-        mapped.is_some_and(|(looks, terms)| {
-            looks.read_mapped((&self.file, terms), position, length, see)
+        let mapped = self.mmap_reads.get().zip(self.constraints.as_ref());
+        mapped.is_some_and(|(mmap_reads, constraints)| {
+            mmap_reads.read_mapped((&self.file, constraints), position, length, see)
         })
     }
 
     fn has_cheap_reads(&self) -> bool {
-        self.looks.get().is_some_and(|looks| looks.are_cheap())
+        self.mmap_reads.get().is_some_and(|mmap_reads| mmap_reads.are_cheap())
     }
 
     fn copy_range(

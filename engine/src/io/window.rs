@@ -60,13 +60,14 @@ impl Mapping {
         file: &File,
         start: u64,
         length: u64,
-        terms: &MmapConstraints,
+        constraints: &MmapConstraints,
     ) -> io::Result<Mapping> {
         if !start.is_multiple_of(PAGE_BYTES) || !length.is_multiple_of(PAGE_BYTES) || length == 0 {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        terms.check(file)?;
-        let share = terms.limits.take(Access::Write, length.try_into().map_err(io::Error::other)?);
+        constraints.check(file)?;
+        let share =
+            constraints.limits.take(Access::Write, length.try_into().map_err(io::Error::other)?);
         let share = share.ok_or_else(|| io::Error::other("the budget of mappings is used up"))?;
         limit::check(start + length)?;
         retry_on_intr(|| fallocate(file, FallocateFlags::KEEP_SIZE, start, length))?;
@@ -147,14 +148,14 @@ mod tests {
 
     /// An empty file, and terms that allow one window.
     fn file_and_terms() -> Option<(File, MmapConstraints)> {
-        let terms = MmapConstraints::apart(&std::env::temp_dir(), 2, u64::MAX)?;
-        Some((tempfile::tempfile().unwrap(), terms))
+        let constraints = MmapConstraints::apart(&std::env::temp_dir(), 2, u64::MAX)?;
+        Some((tempfile::tempfile().unwrap(), constraints))
     }
 
     #[test]
     fn a_write_to_a_file_that_somebody_has_truncated_fails() {
-        let Some((file, terms)) = file_and_terms() else { return };
-        let mut window = Mapping::new(&file, 0, 2 * PAGE_BYTES, &terms).unwrap();
+        let Some((file, constraints)) = file_and_terms() else { return };
+        let mut window = Mapping::new(&file, 0, 2 * PAGE_BYTES, &constraints).unwrap();
         assert!(window.write(b"kept", 0));
         file.set_len(PAGE_BYTES).unwrap();
         assert!(!window.write(b"across the end", PAGE_BYTES - 5));
@@ -166,19 +167,19 @@ mod tests {
 
     #[test]
     fn a_window_past_the_budget_is_refused_before_the_file_grows() {
-        let Some((file, terms)) = file_and_terms() else { return };
-        let first = Mapping::new(&file, 0, PAGE_BYTES, &terms).unwrap();
-        assert!(Mapping::new(&file, PAGE_BYTES, PAGE_BYTES, &terms).is_err());
+        let Some((file, constraints)) = file_and_terms() else { return };
+        let first = Mapping::new(&file, 0, PAGE_BYTES, &constraints).unwrap();
+        assert!(Mapping::new(&file, PAGE_BYTES, PAGE_BYTES, &constraints).is_err());
         assert_eq!(file.metadata().unwrap().len(), PAGE_BYTES);
         drop(first);
-        Mapping::new(&file, PAGE_BYTES, PAGE_BYTES, &terms).unwrap();
+        Mapping::new(&file, PAGE_BYTES, PAGE_BYTES, &constraints).unwrap();
     }
 
     #[test]
     fn what_is_written_to_a_window_is_in_the_file() {
-        let Some((file, terms)) = file_and_terms() else { return };
+        let Some((file, constraints)) = file_and_terms() else { return };
         file.write_all_at(b"before", 0).unwrap();
-        let mut window = Mapping::new(&file, 0, 2 * PAGE_BYTES, &terms).unwrap();
+        let mut window = Mapping::new(&file, 0, 2 * PAGE_BYTES, &constraints).unwrap();
         assert_eq!(file.metadata().unwrap().len(), 2 * PAGE_BYTES);
         assert!(window.write(b" and behind", 6));
         assert!(window.write(&[7; 10], 2 * PAGE_BYTES - 10));
@@ -191,7 +192,7 @@ mod tests {
         let mut end = [0; 10];
         file.read_exact_at(&mut end, 2 * PAGE_BYTES - 10).unwrap();
         assert_eq!(end, [7; 10]);
-        assert!(Mapping::new(&file, 1, PAGE_BYTES, &terms).is_err(), "not at a page");
+        assert!(Mapping::new(&file, 1, PAGE_BYTES, &constraints).is_err(), "not at a page");
     }
 
     #[test]

@@ -32,7 +32,7 @@ pub(crate) struct Committer {
     pub(crate) journal: Journal,
     pub(crate) lane: Box<dyn Lane>,
     growth: Growth,
-    alive: HealthProbe,
+    health_probe: HealthProbe,
     /// The next frame gathers so many bytes for each one that is under way.
     frame_bytes_worth: u64,
     /// Logs to be synced, so that a journal file can be used again.
@@ -62,14 +62,14 @@ impl Committer {
         lane_number: u32,
         lane: Box<dyn Lane>,
         maker: FileMaker,
-        alive: HealthProbe,
+        health_probe: HealthProbe,
         frame_bytes_worth: u64,
     ) -> Committer {
         Committer {
             journal: Journal::new(lane_number, maker.session),
             lane,
             growth: Growth::new(maker, lane_number),
-            alive,
+            health_probe,
             frame_bytes_worth,
             due: BTreeSet::new(),
             syncs: 0,
@@ -168,12 +168,12 @@ impl Committer {
     /// Starts a sync of a file. The token comes back in [`Reaped::synced`]; it is below 2^48.
     pub(crate) fn sync(&mut self, file: FileRef, token: u64) {
         debug_assert!(token < 1 << SYNC_BITS, "the rest says when the sync began");
-        self.lane.submit(Op::SyncData(file), token | sync_round(&self.alive));
+        self.lane.submit(Op::SyncData(file), token | sync_round(&self.health_probe));
     }
 
     /// Fails if syncs may have succeeded and done nothing; see `io/fs_health.rs`.
     pub(crate) fn check_fs_health(&mut self) -> io::Result<()> {
-        self.alive.check()
+        self.health_probe.check()
     }
 
     /// Collects completed frames and syncs. Returns true if there were any.
@@ -181,7 +181,7 @@ impl Committer {
         self.lane.reap(&mut self.done);
         let any = !self.done.is_empty();
         // One health check after all completions covers every sync among them.
-        let mut alive = None;
+        let mut health_probe = None;
         for Done { token, result, buffer } in self.done.drain(..) {
             if token & FRAME_TOKEN != 0 {
                 let sequence = token & !FRAME_TOKEN;
@@ -191,10 +191,12 @@ impl Committer {
                 self.writing_back = false;
             } else {
                 let token_bits = (1 << SYNC_BITS) - 1;
-                let alive = *alive.get_or_insert_with(|| is_alive(&mut self.alive));
-                let alive = alive && token & !token_bits == sync_round(&self.alive);
+                let health_probe =
+                    *health_probe.get_or_insert_with(|| is_alive(&mut self.health_probe));
+                let health_probe =
+                    health_probe && token & !token_bits == sync_round(&self.health_probe);
                 let stopped = || Err(io::ErrorKind::ReadOnlyFilesystem.into());
-                let result = if alive { result } else { result.and_then(|()| stopped()) };
+                let result = if health_probe { result } else { result.and_then(|()| stopped()) };
                 reaped.synced.push((token & token_bits, result));
             }
         }
@@ -262,15 +264,15 @@ impl Committer {
 }
 
 /// The same for all syncs between two times at which the file system went on.
-fn sync_round(alive: &HealthProbe) -> u64 {
-    (alive.resumed() % (WRITEBACK_TOKEN >> SYNC_BITS)) << SYNC_BITS
+fn sync_round(health_probe: &HealthProbe) -> u64 {
+    (health_probe.resumed() % (WRITEBACK_TOKEN >> SYNC_BITS)) << SYNC_BITS
 }
 
-fn is_alive(alive: &mut HealthProbe) -> bool {
+fn is_alive(health_probe: &mut HealthProbe) -> bool {
     if planted(Bug::SyncBelieved) {
         return true;
     }
-    let checked = alive.check();
+    let checked = health_probe.check();
     if let Err(error) = &checked {
         tracing::error!(%error, "the file system has stopped writing; successful syncs are not trusted");
     }

@@ -18,14 +18,14 @@ const FILL_BYTES: usize = 256 << 10;
 
 /// A lane's request for files: its first ones, or as many again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct JournalOrder {
+pub(crate) struct JournalFilesRequest {
     /// How many it has.
     pub(crate) have: u16,
     /// Bytes of each of those; `None` if there are none.
     pub(crate) file_bytes: Option<u64>,
 }
 
-impl JournalOrder {
+impl JournalFilesRequest {
     /// The numbers of the files that are made for it.
     pub(crate) fn numbers(self) -> Range<u16> {
         let until = if self.have == 0 { FILES_FIRST } else { self.have.saturating_mul(2) };
@@ -66,7 +66,7 @@ const BUFFER_BYTES_MAX: u64 = 512 << 10;
 pub(crate) fn create_files(
     disk: &dyn Disk,
     (dir, session, lane): (&Path, u64, u32),
-    order: JournalOrder,
+    order: JournalFilesRequest,
     file_bytes: u64,
     goes_on: &dyn Fn() -> bool,
 ) -> Result<JournalFiles> {
@@ -175,7 +175,7 @@ mod tests {
         let world = SimWorld::new(1);
         world.make_dir_all("/data");
         let (disk, dir) = (world.disk(), Path::new("/data"));
-        let order = JournalOrder { have: 0, file_bytes: None };
+        let order = JournalFilesRequest { have: 0, file_bytes: None };
         for pieces in [0, 3, 5] {
             let asked = Cell::new(0);
             let goes_on = || asked.replace(asked.get() + 1) < pieces;

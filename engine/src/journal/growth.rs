@@ -4,7 +4,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::files::{JournalFiles, JournalOrder, create_files};
+use super::files::{JournalFiles, JournalFilesRequest, create_files};
 use crate::error::{Error, Result};
 use crate::io::{Clock, Disk, Waker, start_thread};
 use std::path::PathBuf;
@@ -51,7 +51,7 @@ impl Growth {
     }
 
     /// Has files made, unless some are on their way or the last try failed a short while ago. `waker` is called when they are there.
-    pub(super) fn order(&mut self, order: JournalOrder, waker: Arc<Waker>) {
+    pub(super) fn order(&mut self, order: JournalFilesRequest, waker: Arc<Waker>) {
         if self.is_under_way() || self.maker.clock.monotonic() < self.not_before {
             return;
         }

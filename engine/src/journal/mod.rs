@@ -32,7 +32,7 @@ mod void;
 
 pub(crate) use commit::{Ahead, Committer, Reaped, Sink};
 pub(crate) use files::{
-    FILES, JournalFiles, JournalOrder, create_files, is_journal_name, session_of, take_files,
+    FILES, JournalFiles, JournalFilesRequest, create_files, is_journal_name, session_of, take_files,
 };
 pub(crate) use format::{EntryKind, EntryRef};
 pub(crate) use growth::FileMaker;
@@ -204,7 +204,7 @@ impl Journal {
 
     /// Returns the files that it should get: the first ones, and as many again when no file is free for a while. A few partitions are synced soon
     /// after a file is full, and need no more files, whose zeros would take the disk from frames.
-    pub(crate) fn order(&self) -> Option<JournalOrder> {
+    pub(crate) fn order(&self) -> Option<JournalFilesRequest> {
         let have = u16::try_from(self.files.len()).unwrap_or(u16::MAX);
         let file_bytes = self.files.first().map(|file| file.bytes);
         let has_just_begun = (self.current.zip(file_bytes))
@@ -212,7 +212,7 @@ impl Journal {
         let enough = have >= FILES
             || self.files.iter().any(|f| f.state == FileState::Free)
             || has_just_begun && self.has_room();
-        (!self.failed && !enough).then_some(JournalOrder { have, file_bytes })
+        (!self.failed && !enough).then_some(JournalFilesRequest { have, file_bytes })
     }
 
     /// True once it was given files.

@@ -30,7 +30,7 @@ impl Driven {
         let mut lane = disk.lane().unwrap();
         let mut journal = Journal::new(0, 1);
         for have in [0, 2] {
-            let order = JournalOrder { have, file_bytes: (have > 0).then_some(bytes) };
+            let order = JournalFilesRequest { have, file_bytes: (have > 0).then_some(bytes) };
             let made = create_files(disk.as_ref(), (Path::new(DIR), 1, 0), order, bytes, &|| true);
             journal.add_files(made.unwrap(), lane.as_mut());
         }
@@ -82,7 +82,7 @@ fn a_journal_grows_only_if_no_file_becomes_free_soon() {
     (0..3).for_each(|_| driven.fill());
     assert_eq!(driven.journal.order(), None, "the last file has just begun");
     (0..8).for_each(|_| driven.frame(9, EntryKind::Append, 0));
-    assert_eq!(driven.journal.order().map(JournalOrder::numbers), Some(4..8));
+    assert_eq!(driven.journal.order().map(JournalFilesRequest::numbers), Some(4..8));
     driven.journal.recycle(|_| Some(0));
     assert_eq!(driven.journal.order(), None);
 }

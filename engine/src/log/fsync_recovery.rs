@@ -80,8 +80,8 @@ impl Log {
     /// Fails if syncs of this log may have succeeded without writing; see `io/fs_health.rs`.
     pub(super) fn check_fs_health(&self) -> Result<()> {
         let dir = self.shared.dir.parent().unwrap_or(&self.shared.dir);
-        let alive = crate::io::check_fs_health(self.disk.as_ref(), dir);
-        alive.map_err(|e| Error::io("change a name in", dir, e))
+        let health_probe = crate::io::check_fs_health(self.disk.as_ref(), dir);
+        health_probe.map_err(|e| Error::io("change a name in", dir, e))
     }
 
     /// Notes for the next open that a sync failed.

@@ -140,7 +140,7 @@ impl Appender {
         if records.iter().all(|record| record.timestamp != NewRecord::NOW) {
             return Cow::Borrowed(records);
         }
-        let now_ms = self.partition.terms().clock.now_ms();
+        let now_ms = self.partition.retention_context().clock.now_ms();
         records.iter().map(|record| record.dated(|| now_ms)).collect()
     }
 

@@ -83,7 +83,7 @@ impl Partition {
 
     /// What the topic asks of records now.
     pub(super) fn asked_of(&self, config: &PartitionSettings) -> ValidationRules {
-        config.asked(|| self.terms().clock.now_ms())
+        config.asked(|| self.retention_context().clock.now_ms())
     }
 }
 

@@ -364,7 +364,7 @@ impl Partition {
     }
 
     pub(crate) fn stored_config(&self) -> PartitionSettings {
-        self.terms().settings.effective(self.name(), self.topic_id())
+        self.retention_context().settings.effective(self.name(), self.topic_id())
     }
 
     /// Opens the log of a partition that was parked.
@@ -438,7 +438,7 @@ impl CompactionTarget for OpenGuard {
         self.partition.ask_aside(Message::SyncSealed).map(drop)
     }
 
-    fn latch(&self) -> &StatusCell {
+    fn status_cell(&self) -> &StatusCell {
         &self.partition.inner.compaction
     }
 }

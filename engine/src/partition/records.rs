@@ -94,7 +94,7 @@ impl Partition {
         builder: &mut BatchBuilder,
         records: impl IntoIterator<Item = R>,
     ) -> Result<()> {
-        let now_ms = LazyCell::new(|| self.terms().clock.now_ms());
+        let now_ms = LazyCell::new(|| self.retention_context().clock.now_ms());
         for record in records {
             let NewRecord { timestamp, key, value, headers } = record.into().dated(|| *now_ms);
             builder

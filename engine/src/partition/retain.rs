@@ -37,7 +37,7 @@ impl Partition {
     /// The settings that are stored for this partition, its topic's included, by name.
     #[must_use]
     pub fn stored_settings(&self) -> BTreeMap<String, String> {
-        self.terms().settings.stored(self.name(), self.topic_id())
+        self.retention_context().settings.stored(self.name(), self.topic_id())
     }
 
     /// Changes settings of this partition, while it is open: appends and rounds of retention after the
@@ -50,7 +50,7 @@ impl Partition {
     pub fn configure(&self, change: &SettingsChange) -> Result<()> {
         self.check_open()?;
         let partition_index = Some(self.name().partition());
-        self.terms().settings.change(
+        self.retention_context().settings.change(
             self.name().topic(),
             self.topic_id(),
             partition_index,
@@ -62,7 +62,7 @@ impl Partition {
 
     /// True if it may be compacted without being asked, if its settings say that it is compacted.
     pub(crate) fn compacts_by_itself(&self) -> bool {
-        self.terms().settings.compacts_by_itself(self.name(), self.topic_id())
+        self.retention_context().settings.compacts_by_itself(self.name(), self.topic_id())
     }
 
     /// Takes over what is stored now.
@@ -90,7 +90,7 @@ impl Partition {
         expires_in: Option<Duration>,
     ) -> Result<Pin> {
         let log = self.log()?;
-        let created_ms = self.terms().clock.now_ms();
+        let created_ms = self.retention_context().clock.now_ms();
         let pin = Pin {
             id: PinId(0),
             owner: owner.to_owned(),
@@ -111,13 +111,13 @@ impl Partition {
                 false => Err(log.out_of_range(offset.0, start, end)),
             }
         };
-        self.terms().pins.add(self.place(), pin, check)
+        self.retention_context().pins.add(self.place(), pin, check)
     }
 
     /// The pins that hold records of this partition now, oldest first.
     #[must_use]
     pub fn pins(&self) -> Vec<Pin> {
-        self.terms().pins.list(self.place(), self.terms().clock.now_ms())
+        self.retention_context().pins.list(self.place(), self.retention_context().clock.now_ms())
     }
 
     /// Moves a pin up to `offset` (one that is higher already stays there), and lets it expire
@@ -133,9 +133,9 @@ impl Partition {
         expires_in: Option<Duration>,
     ) -> Result<Pin> {
         self.check_open()?;
-        let now_ms = self.terms().clock.now_ms();
+        let now_ms = self.retention_context().clock.now_ms();
         let expires_ms = expires_in.map(|time| after(now_ms, time));
-        self.terms().pins.advance(self.place(), id, offset, expires_ms, now_ms)
+        self.retention_context().pins.advance(self.place(), id, offset, expires_ms, now_ms)
     }
 
     /// Lets go of what a pin holds: the next round of retention may delete it. On disk when it returns.
@@ -145,7 +145,7 @@ impl Partition {
     /// [`Error::Closed`].
     pub fn release_pin(&self, id: PinId) -> Result<()> {
         self.check_open()?;
-        self.terms().pins.release(self.place(), id)
+        self.retention_context().pins.release(self.place(), id)
     }
 
     /// Why each segment is still here, and when it goes. A look that changes nothing.
@@ -154,7 +154,7 @@ impl Partition {
     /// [`Error::Io`], [`Error::Closed`].
     pub fn explain(&self) -> Result<Explanation> {
         let log = self.log()?;
-        let now_ms = self.terms().clock.now_ms();
+        let now_ms = self.retention_context().clock.now_ms();
         explain(&log, self.config(), self.pins(), None, now_ms)
     }
 
@@ -199,11 +199,11 @@ impl Partition {
     }
 
     fn delete_before(&self, before: Offset, over_pins: bool) -> Result<Offset> {
-        let (terms, name, topic_id) =
-            (Arc::clone(self.terms()), self.name().clone(), self.topic_id());
+        let (retention_context, name, topic_id) =
+            (Arc::clone(self.retention_context()), self.name().clone(), self.topic_id());
         let delete = move |log: &mut Log| {
             let place = TopicIdPartition { name: &name, topic_id };
-            let pins = terms.pins.list(place, terms.clock.now_ms());
+            let pins = retention_context.pins.list(place, retention_context.clock.now_ms());
             let pin = pins.into_iter().min_by_key(|pin| pin.offset).filter(|_| !over_pins);
             match pin.filter(|pin| pin.offset < before && log.shared.offsets.log_start() < before.0)
             {
@@ -217,7 +217,7 @@ impl Partition {
             }
         };
         let (start, gone) = self.on_log_here(delete)?;
-        self.terms().counters.add(&gone);
+        self.retention_context().counters.add(&gone);
         Ok(Offset(start))
     }
 
@@ -237,16 +237,17 @@ impl Partition {
         limits: fn(&Log) -> Limits,
         then: fn(&mut Log),
     ) -> Result<Vec<DeletedSegment>> {
-        let (terms, name, topic_id) =
-            (Arc::clone(self.terms()), self.name().clone(), self.topic_id());
+        let (retention_context, name, topic_id) =
+            (Arc::clone(self.retention_context()), self.name().clone(), self.topic_id());
         let gone = self.on_log_aside(move |log| {
-            let now_ms = terms.clock.now_ms();
-            let pinned = terms.pins.floor(TopicIdPartition { name: &name, topic_id }, now_ms);
+            let now_ms = retention_context.clock.now_ms();
+            let pinned =
+                retention_context.pins.floor(TopicIdPartition { name: &name, topic_id }, now_ms);
             let gone = apply::retain(log, limits(log), pinned, now_ms)?;
             then(log);
             Ok(gone)
         })?;
-        self.terms().counters.add(&gone);
+        self.retention_context().counters.add(&gone);
         Ok(gone)
     }
 
@@ -256,16 +257,17 @@ impl Partition {
         base_offset: i64,
         over: u64,
     ) -> Result<Option<DeletedSegment>> {
-        let (terms, name, topic_id) =
-            (Arc::clone(self.terms()), self.name().clone(), self.topic_id());
+        let (retention_context, name, topic_id) =
+            (Arc::clone(self.retention_context()), self.name().clone(), self.topic_id());
         let gone = self.on_log_aside(move |log| {
-            let now_ms = terms.clock.now_ms();
-            let pinned = terms.pins.floor(TopicIdPartition { name: &name, topic_id }, now_ms);
+            let now_ms = retention_context.clock.now_ms();
+            let pinned =
+                retention_context.pins.floor(TopicIdPartition { name: &name, topic_id }, now_ms);
             let gone = apply::delete_first(log, base_offset, over, pinned, now_ms)?;
             log.hurry_retired();
             Ok(gone)
         })?;
-        self.terms().counters.add(gone.as_slice());
+        self.retention_context().counters.add(gone.as_slice());
         Ok(gone)
     }
 

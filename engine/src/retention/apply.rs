@@ -55,8 +55,9 @@ pub(crate) fn delete_first(
     let shared = Arc::clone(&log.shared);
     let segments = shared.segments.load_full();
     let known = facts::of_log(&shared, &segments, pinned, now_ms);
-    let first =
-        facts::of_segments(&shared, &segments, known.log_end, Effort::Look).next().transpose()?;
+    let first = facts::of_segments(&shared, &segments, known.log_end, Effort::ReadOnly)
+        .next()
+        .transpose()?;
     let reason = DeleteReason::TotalBytes;
     let Some(first) = first.filter(|first| {
         // An active segment has the newest records: it goes only if the limit is kept without them.

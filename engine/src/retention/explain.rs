@@ -145,7 +145,7 @@ pub(crate) fn explain(
         log.high_watermark = high_watermark.clamp(log.log_start, log.log_end);
     }
     let known: Vec<SegmentFacts> =
-        facts::of_segments(shared, &segments, log.log_end, facts::Effort::Look)
+        facts::of_segments(shared, &segments, log.log_end, facts::Effort::ReadOnly)
             .collect::<Result<_>>()?;
     Ok(Explanation {
         partition: shared.name.clone(),

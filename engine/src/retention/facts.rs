@@ -43,7 +43,7 @@ pub(crate) enum Effort {
     /// The index is built anew, and written if the log is ours: nobody deletes the segment meanwhile.
     Rebuild,
     /// Nothing: the segment may be gone by then, and must not get files again.
-    Look,
+    ReadOnly,
 }
 
 /// Each segment, oldest first; its times are looked up when it is asked for.
@@ -100,7 +100,7 @@ fn largest_timestamp(
     };
     match (segment.loaded_index(), effort) {
         (Some(index), _) => Ok(time(index)),
-        (None, Effort::Look) => Ok(None),
+        (None, Effort::ReadOnly) => Ok(None),
         // No entry, or one that cannot be: the index is checked, and built anew if it is not sound.
         (None, Effort::Rebuild) => shared.index(segment).map(time),
     }

@@ -57,11 +57,11 @@ pub(crate) struct RetentionContext {
 }
 
 /// The files that they are read from.
-pub(crate) const TERMS_FILES: [&str; 3] =
+pub(crate) const CONTEXT_FILES: [&str; 3] =
     [crate::settings::SETTINGS_FILE, pins::PINS_FILE, checkpoint::CLEANER_OFFSETS];
 
 /// Reads settings and pins of a directory.
-pub(crate) fn open_terms(
+pub(crate) fn open_retention_context(
     dir: &Path,
     defaults: &PartitionSettings,
     clock: &Arc<dyn Clock>,

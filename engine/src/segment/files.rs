@@ -36,7 +36,7 @@ struct Slot {
     touched: AtomicBool,
     pinned: AtomicBool,
     /// For the files that this one was, one after the other: small reads that need no system call.
-    looks: OnceLock<Arc<MmapReads>>,
+    mmap_reads: OnceLock<Arc<MmapReads>>,
 }
 
 /// The open files of an engine.
@@ -143,7 +143,7 @@ impl FileSlot {
                 open: ArcSwapOption::empty(),
                 touched: AtomicBool::new(false),
                 pinned: AtomicBool::new(false),
-                looks: OnceLock::new(),
+                mmap_reads: OnceLock::new(),
             }),
         }
     }
@@ -159,8 +159,9 @@ impl FileSlot {
             true => memory::arc::<FileRef>() + memory::arc::<std::fs::File>(),
             false => 0,
         };
-        let looks = self.inner.looks.get().map_or(0, |looks| looks.memory_bytes());
-        memory::arc::<Slot>() + memory::path(&self.inner.path) + open + looks
+        let mmap_reads =
+            self.inner.mmap_reads.get().map_or(0, |mmap_reads| mmap_reads.memory_bytes());
+        memory::arc::<Slot>() + memory::path(&self.inner.path) + open + mmap_reads
     }
 
     pub(super) fn get(&self, open_files: &OpenFiles) -> Result<FileRef> {
@@ -183,13 +184,13 @@ impl FileSlot {
     /// Has small reads of a file look into memory, if nobody else may cut it.
     fn enable_mmap_reads(&self, file: &FileRef, open_files: &OpenFiles) {
         if open_files.windows.is_some() && open_files.disk.offers_looks() {
-            file.look_by(self.inner.looks.get_or_init(Arc::default));
+            file.look_by(self.inner.mmap_reads.get_or_init(Arc::default));
         }
     }
 
     /// Reads go by system calls from now on, since the file is to be cut.
     pub(super) fn stop_mmap_reads(&self) {
-        self.inner.looks.get_or_init(Arc::default).stop();
+        self.inner.mmap_reads.get_or_init(Arc::default).stop();
     }
 
     pub(super) fn pin(&self, file: FileRef, open_files: &OpenFiles) {

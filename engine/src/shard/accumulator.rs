@@ -255,7 +255,11 @@ pub(crate) struct DrainHandle {
 impl Reply {
     /// Has everything taken from `gather` that is there when its turn comes.
     pub(crate) fn accumulator(accumulator: &Arc<Accumulator>) -> Reply {
-        Reply::Gather(DrainHandle { accumulator: Some(Arc::clone(accumulator)), first: 0, next: 0 })
+        Reply::Accumulator(DrainHandle {
+            accumulator: Some(Arc::clone(accumulator)),
+            first: 0,
+            next: 0,
+        })
     }
 }
 

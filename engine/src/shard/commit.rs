@@ -152,7 +152,7 @@ impl Shard {
     fn reap_once(&mut self) -> bool {
         let mut reaped = std::mem::take(&mut self.reaped);
         let any = self.commit.reap(&mut reaped);
-        if self.owner.is_lost() {
+        if self.dir_fence.is_lost() {
             // Those who waited for them know that already.
             reaped.marks.clear();
         }
@@ -177,7 +177,7 @@ impl Shard {
 
     /// Checks that the engine still owns the directory. If not, it refuses appends from here on, and acknowledges nothing as durable.
     pub(super) fn check_dir_fence(&mut self) {
-        let Err(error) = self.owner.verify_if_due() else { return };
+        let Err(error) = self.dir_fence.verify_if_due() else { return };
         for owned in self.logs.iter_mut().flatten() {
             owned.log.leave_alone(error.repeat());
             fail_waiters(owned, &error, &mut self.answers);

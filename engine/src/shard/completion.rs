@@ -203,7 +203,7 @@ enum ReplyState<T> {
     /// A task awaits it.
     By(TaskWaker),
     /// A callback is registered.
-    Then(Callback<T>),
+    Callback(Callback<T>),
     Here(Result<T>),
     Taken,
 }
@@ -224,9 +224,10 @@ impl<T> ReplyState<T> {
 impl<T> std::fmt::Debug for ReplyState<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            ReplyState::Awaited | ReplyState::Slept | ReplyState::By(_) | ReplyState::Then(_) => {
-                "Awaited"
-            }
+            ReplyState::Awaited
+            | ReplyState::Slept
+            | ReplyState::By(_)
+            | ReplyState::Callback(_) => "Awaited",
             ReplyState::Here(_) => "Here",
             ReplyState::Taken => "Taken",
         })
@@ -258,7 +259,7 @@ impl<T> Promise<T> {
         }
         // What was done with the answer before it was dropped is seen here.
         fence(Ordering::Acquire);
-        matches!(*self.cell.lock(), ReplyState::Then(_))
+        matches!(*self.cell.lock(), ReplyState::Callback(_))
     }
 }
 
@@ -286,7 +287,7 @@ impl<T> Cell<T> {
                     _ => {}
                 }
             }
-            ReplyState::Then(then) => {
+            ReplyState::Callback(then) => {
                 self.is_set.store(true, Ordering::Relaxed);
                 drop(answer);
                 self.call(then, value);
@@ -351,7 +352,7 @@ impl<T> Pending<T> {
                 drop(answer);
                 self.cell.call(then, value);
             }
-            None => *answer = ReplyState::Then(Box::new(then)),
+            None => *answer = ReplyState::Callback(Box::new(then)),
         }
     }
 
@@ -400,7 +401,7 @@ pub(crate) enum Reply {
     One(Promise<AppendInfo>),
     Queue(ToQueue),
     /// To an accumulator, whose records are drained when their turn comes.
-    Gather(DrainHandle),
+    Accumulator(DrainHandle),
     /// To the thread that runs the shard now, by [`Answers::here`].
     Here,
 }
@@ -441,7 +442,7 @@ impl std::fmt::Debug for Reply {
         match self {
             Reply::One(promise) => f.debug_tuple("One").field(promise).finish(),
             Reply::Queue(to) => f.debug_tuple("Queue").field(&to.token).finish(),
-            Reply::Gather(_) => f.write_str("Gather"),
+            Reply::Accumulator(_) => f.write_str("Gather"),
             Reply::Here => f.write_str("Here"),
         }
     }
@@ -463,7 +464,7 @@ impl Answers {
     pub(crate) fn add(&mut self, reply: Reply, result: Result<AppendInfo>) {
         let mut to = match reply {
             Reply::One(promise) => return promise.answer(result),
-            Reply::Gather(to) => return to.answer(result),
+            Reply::Accumulator(to) => return to.answer(result),
             Reply::Here => return self.here = Some(result),
             Reply::Queue(to) => to,
         };

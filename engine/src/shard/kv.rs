@@ -186,7 +186,7 @@ impl Shard {
             let waits = durable(&request);
             self.inflight_bytes.fetch_sub(request.bytes, Ordering::AcqRel);
             self.for_disk_bytes -= if waits { request.bytes } else { 0 };
-            match self.owner.check().and_then(|()| self.states.write(&request)) {
+            match self.dir_fence.check().and_then(|()| self.states.write(&request)) {
                 Ok(below) if waits => {
                     self.states.wanted = self.states.wanted.max(below);
                     self.states.waiters.push((below, request.promise));

@@ -421,13 +421,13 @@ pub(crate) struct Setup {
     /// Journals of earlier sessions are there, which a crash would replay.
     pub(crate) old_journals: Arc<AtomicBool>,
     /// Detects a file system on which syncs succeed without writing.
-    pub(crate) alive: HealthProbe,
+    pub(crate) health_probe: HealthProbe,
     /// The values of the directory.
     pub(crate) state: Arc<Store>,
     /// Receives the shard's events.
     pub(crate) events: Arc<Events>,
     /// Tells whether the directory is still the engine's.
-    pub(crate) owner: Arc<DirFence>,
+    pub(crate) dir_fence: Arc<DirFence>,
     /// Whose shard it is.
     pub(crate) engine: EngineId,
     pub(crate) retired: RetiredSink,

@@ -77,7 +77,7 @@ pub(crate) struct Shard {
     pub(super) spent: Arc<RecycleBin>,
     gauges: Arc<Gauges>,
     pub(super) events: Arc<Events>,
-    pub(super) owner: Arc<DirFence>,
+    pub(super) dir_fence: Arc<DirFence>,
     retired: RetiredSink,
     pub(super) store_recovery_points: StoreRecoveryPoints,
     stopping: bool,
@@ -95,10 +95,10 @@ impl Shard {
         gauges: Arc<Gauges>,
     ) -> Shard {
         let now = setup.clock.monotonic();
-        let Setup { number, lane, files, alive, .. } = setup;
+        let Setup { number, lane, files, health_probe, .. } = setup;
         Shard {
             receiver,
-            commit: Committer::new(number, lane, files, alive, FRAME_BYTES_WORTH),
+            commit: Committer::new(number, lane, files, health_probe, FRAME_BYTES_WORTH),
             clock: setup.clock,
             logs: Vec::new(),
             dirty: Vec::new(),
@@ -123,7 +123,7 @@ impl Shard {
             spent,
             gauges,
             events: setup.events,
-            owner: setup.owner,
+            dir_fence: setup.dir_fence,
             retired: setup.retired,
             store_recovery_points: setup.store_recovery_points,
             stopping: false,
@@ -474,7 +474,7 @@ impl Shard {
         let mut queue = owned.queue.drain(..);
         let requests = queue.by_ref().map(|mut request| {
             *for_disk_bytes -= if is_durable(&request) { request.reply.bytes } else { 0 };
-            if let Reply::Gather(to) = &mut request.reply.reply {
+            if let Reply::Accumulator(to) = &mut request.reply.reply {
                 request.bytes = to.take();
             }
             request

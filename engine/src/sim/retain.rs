@@ -28,7 +28,7 @@ impl Terms {
     /// What is wrong, in a sentence.
     pub(super) fn check(&mut self, partition: &Partition) -> Result<(), String> {
         let found = partition.pins();
-        let now_ms = partition.terms().clock.now_ms();
+        let now_ms = partition.retention_context().clock.now_ms();
         for pin in self.pins.iter().filter(|pin| pin.is_live(now_ms)) {
             if !found.contains(pin) {
                 return Err(format!("{pin:?} is gone; there are {found:?}"));
@@ -120,7 +120,7 @@ impl Life {
         let mut before = Vec::new();
         for (at, partition) in self.partitions.iter().enumerate() {
             // What may go at most; the models hold the log start against it from now on.
-            let most = partition.high_watermark().0.min(self.terms[at].floor(now_ms));
+            let most = partition.high_watermark().0.min(self.retention_context[at].floor(now_ms));
             self.models[at].deleting_before(most);
             before.push(partition.stat());
         }
@@ -142,7 +142,7 @@ impl Life {
                 "partition {at} starts at {start}, past the high watermark {}",
                 before.high_watermark
             );
-            let floor = self.terms[at].floor(now_ms);
+            let floor = self.retention_context[at].floor(now_ms);
             assert!(start <= floor, "partition {at} starts at {start}, pinned at {floor}");
             let by_bytes = config.retention_bytes.is_some_and(|limit| after.bytes >= limit);
             let records = (after.log_end_offset.0 - start).cast_unsigned();
@@ -163,30 +163,30 @@ impl Life {
         let pinned = self.partitions[at].pin("sim", "a test", offset, expires_in);
         say!(self, "partition {at} pin at {offset}: {pinned:?}");
         if let Ok(pin) = pinned {
-            self.terms[at].pins.push(pin);
+            self.retention_context[at].pins.push(pin);
         }
     }
 
     fn release(&mut self, at: usize) {
-        let Some(last) = self.terms[at].pins.len().checked_sub(1) else { return };
-        let pin = self.terms[at].pins.remove(self.rng.index(last + 1));
+        let Some(last) = self.retention_context[at].pins.len().checked_sub(1) else { return };
+        let pin = self.retention_context[at].pins.remove(self.rng.index(last + 1));
         let released = self.partitions[at].release_pin(pin.id);
         say!(self, "partition {at} released {}: {released:?}", pin.id);
         if released.is_err() {
-            self.terms[at].doubtful.push(pin);
+            self.retention_context[at].doubtful.push(pin);
         }
     }
 
     fn advance(&mut self, at: usize) {
-        let Some(last) = self.terms[at].pins.len().checked_sub(1) else { return };
-        let pin = self.terms[at].pins.remove(self.rng.index(last + 1));
+        let Some(last) = self.retention_context[at].pins.len().checked_sub(1) else { return };
+        let pin = self.retention_context[at].pins.remove(self.rng.index(last + 1));
         let to = Offset(pin.offset.0 + self.rng.below(5).cast_signed());
         let advanced = self.partitions[at].advance_pin(pin.id, to, None);
         say!(self, "partition {at} advanced {} to {to}: {advanced:?}", pin.id);
         match advanced {
-            Ok(pin) => self.terms[at].pins.push(pin),
+            Ok(pin) => self.retention_context[at].pins.push(pin),
             Err(Error::NotFound { .. }) => {}
-            Err(_) => self.terms[at].doubtful.push(pin),
+            Err(_) => self.retention_context[at].doubtful.push(pin),
         }
     }
 
@@ -196,7 +196,7 @@ impl Life {
         let changed = self.partitions[at].configure(&change);
         say!(self, "partition {at} retention_records {limit:?}: {changed:?}");
         let now = self.partitions[at].config().retention_records;
-        let records = &mut self.terms[at].records;
+        let records = &mut self.retention_context[at].records;
         match changed {
             Ok(()) => *records = vec![limit],
             Err(_) => {

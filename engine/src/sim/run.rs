@@ -119,7 +119,7 @@ pub(super) struct Life {
     pub(super) next_number: u64,
     pub(super) seen: Seen,
     pub(super) verbose: bool,
-    pub(super) terms: Vec<Terms>,
+    pub(super) retention_context: Vec<Terms>,
     pub(super) leases: Leases,
 }
 
@@ -186,7 +186,7 @@ impl Life {
             next_number: 1,
             seen: Seen::default(),
             verbose: std::env::var_os("SEED").is_some(),
-            terms: (0..partitions).map(|_| Terms::default()).collect(),
+            retention_context: (0..partitions).map(|_| Terms::default()).collect(),
             leases: Leases::new(plan.seed),
         }
     }
@@ -309,7 +309,7 @@ impl Life {
                 .check(&partition, died)
                 .and_then(|()| producers::check(&partition, deleted_below))
                 .map_err(|e| format!("partition {number}: {e}"))?;
-            self.terms[number as usize]
+            self.retention_context[number as usize]
                 .check(&partition)
                 .map_err(|e| format!("partition {number}: {e}"))?;
             let found = partition.values().map_err(|e| format!("values: {e}"))?;

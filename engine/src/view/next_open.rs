@@ -52,17 +52,17 @@ fn next_open(source: &Source, name: &TopicPartition, full: &Path) -> Result<Next
 }
 
 /// What was seen of a partition, with the checkpoints of that moment: later ones may tell of records that came since.
-fn told_by(seen: &LogSnapshot, source: &Source, name: &TopicPartition) -> NextOpen {
-    let dir_state = &seen.dir_state;
+fn told_by(log_snapshot: &LogSnapshot, source: &Source, name: &TopicPartition) -> NextOpen {
+    let dir_state = &log_snapshot.dir_state;
     let checkpoints = dir_state.checkpoints(name);
-    let segments = seen.shared.segments.load();
+    let segments = log_snapshot.shared.segments.load();
     let bases = segments.iter().map(|segment| segment.base_offset());
     let walked = bases.rev().find(|base| *base <= checkpoints.recovery_point).unwrap_or(0);
     NextOpen {
-        is_compacted: seen.is_compacted,
+        is_compacted: log_snapshot.is_compacted,
         recovers_from: (dir_state.mode == Mode::Crashed).then_some(walked),
-        log_end: Offset(seen.shared.offsets.log_end()),
-        damaged: seen.shared.damaged_ranges(),
+        log_end: Offset(log_snapshot.shared.offsets.log_end()),
+        damaged: log_snapshot.shared.damaged_ranges(),
         synced: Some(checkpoints.recovery_point)
             .filter(|_| dir_state.hosted.is_none() && !(source.is_live)()),
     }
@@ -104,9 +104,9 @@ mod tests {
         append();
         let source = Source::on_disk(dir.path().to_owned()).unwrap();
         let name = TopicPartition::new("t", 0).unwrap();
-        let seen = source.snapshot(&name, &dir.path().join("t-0"), None).unwrap();
+        let log_snapshot = source.snapshot(&name, &dir.path().join("t-0"), None).unwrap();
         append();
-        let found = told_by(&seen, &source, &name);
+        let found = told_by(&log_snapshot, &source, &name);
         assert_eq!((found.log_end, found.synced), (Offset(1), Some(1)));
     }
 }

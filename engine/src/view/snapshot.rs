@@ -28,7 +28,7 @@ use crate::log::{LogShared, Offsets};
 use crate::planted::{Bug, planted};
 use crate::presence::{Present, present};
 use crate::recovery::{Opened, Opening, RecoveryReport, open_partition};
-use crate::retention::{self, RetentionContext, open_terms};
+use crate::retention::{self, RetentionContext, open_retention_context};
 use crate::segment::{DamagedRange, OpenFiles};
 use crate::space::Space;
 use crate::sync::{Mutex, MutexGuard};
@@ -52,28 +52,29 @@ pub(crate) struct Source {
     pub(super) open_files: OpenFiles,
     /// Whether somebody has the directory open for writing.
     pub(crate) is_live: Box<dyn Fn() -> bool + Send + Sync>,
-    terms: Mutex<RetentionCache>,
+    retention_context: Mutex<RetentionCache>,
     dir_state: Mutex<Arc<DirState>>,
 }
 
 /// Settings and pins, and the files that they were read from.
 struct RetentionCache {
-    files: TermsFiles,
-    terms: Arc<RetentionContext>,
+    files: ContextFiles,
+    retention_context: Arc<RetentionContext>,
 }
 
 /// Each is replaced by a new file when it changes. That of settings may grow as well, so its length tells too.
-type TermsFiles = ([Present; 3], Option<u64>);
+type ContextFiles = ([Present; 3], Option<u64>);
 
 impl RetentionCache {
     fn read(disk: &Arc<dyn Disk>, dir: &Path, clock: &Arc<dyn Clock>) -> Result<RetentionCache> {
         let files = RetentionCache::files(disk.as_ref(), dir)?;
-        let terms = Arc::new(open_terms(dir, &PartitionSettings::default(), clock, disk)?);
-        Ok(RetentionCache { files, terms })
+        let retention_context =
+            Arc::new(open_retention_context(dir, &PartitionSettings::default(), clock, disk)?);
+        Ok(RetentionCache { files, retention_context })
     }
 
-    fn files(disk: &dyn Disk, dir: &Path) -> Result<TermsFiles> {
-        let [settings, pins, cleaned] = retention::TERMS_FILES;
+    fn files(disk: &dyn Disk, dir: &Path) -> Result<ContextFiles> {
+        let [settings, pins, cleaned] = retention::CONTEXT_FILES;
         let settings_bytes = disk.stat(&dir.join(settings)).ok().map(|stat| stat.len);
         let present = |name| present(disk, &dir.join(name));
         Ok(([present(settings)?, present(pins)?, present(cleaned)?], settings_bytes))
@@ -119,26 +120,26 @@ impl Source {
         is_live: Box<dyn Fn() -> bool + Send + Sync>,
     ) -> Result<Source> {
         let dir_state = Mutex::new(Arc::new(DirState::read(disk.as_ref(), &dir, is_live())?));
-        let terms = Mutex::new(RetentionCache::read(&disk, &dir, &clock)?);
+        let retention_context = Mutex::new(RetentionCache::read(&disk, &dir, &clock)?);
         let open_files = OpenFiles::new(Arc::clone(&disk), open_files);
-        Ok(Source { dir, disk, clock, open_files, is_live, terms, dir_state })
+        Ok(Source { dir, disk, clock, open_files, is_live, retention_context, dir_state })
     }
 
     /// Settings and pins as they are now. While they cannot be read, those that were read last hold.
-    pub(super) fn terms(&self) -> Arc<RetentionContext> {
-        let mut known = self.terms.lock();
+    pub(super) fn retention_context(&self) -> Arc<RetentionContext> {
+        let mut known = self.retention_context.lock();
         let is_same = |files| files == known.files;
         if !RetentionCache::files(self.disk.as_ref(), &self.dir).is_ok_and(is_same)
             && let Ok(read) = RetentionCache::read(&self.disk, &self.dir, &self.clock)
         {
             *known = read;
         }
-        Arc::clone(&known.terms)
+        Arc::clone(&known.retention_context)
     }
 
     /// The settings that hold for a partition.
     pub(super) fn settings_of(&self, name: &TopicPartition, id: Option<Uuid>) -> PartitionSettings {
-        self.terms().settings.effective(name, id)
+        self.retention_context().settings.effective(name, id)
     }
 
     /// What the directory says beside its partitions, read again if it has changed.
@@ -290,7 +291,7 @@ impl Source {
             read => return Ok((read?, None)),
         };
         let journalled = || dir_state.replay.logs.keys().find(|(logged, _)| logged == name)?.1;
-        let found = self.terms().settings.topic_id(name.topic()).or_else(journalled);
+        let found = self.retention_context().settings.topic_id(name.topic()).or_else(journalled);
         match found {
             Some(id) => checkpoint::write_topic_id(overlay, dir, id)?,
             None => overlay.remove_file(&path).map_err(|e| Error::io("leave out", &path, e))?,
