@@ -1,4 +1,4 @@
-//! How much free memory the allocator of glibc keeps for the broker.
+//! Limits the free memory that glibc's allocator keeps for the broker.
 //!
 //! By default it raises its limits to the largest block that was freed, and then keeps up to 64 MiB for each thread (mallopt(3)). A few large
 //! requests would leave a broker of 30 MiB with hundreds.

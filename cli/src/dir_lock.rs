@@ -1,4 +1,4 @@
-//! Only one process at a time can write to a directory. Processes of this program take turns.
+//! Waits for the lock of a data directory. Only one process at a time can write to it, so the processes of this program take turns.
 //!
 //! A process that finds the directory taken shows this by a lock that all waiting processes share, and tries again
 //! until its time is over. A command that has the directory for long looks at that lock now and then. It answers by

@@ -1,4 +1,4 @@
-//! Locks that show processes of this program to each other.
+//! The byte-range locks by which the processes of this program find each other.
 //!
 //! ```text
 //! <dir>/loglane-locks    always empty; locks lie on bytes that it does not have

@@ -1,5 +1,4 @@
-//! Signals that end the program. They set a flag, and long commands look at it, so that they can finish their work in
-//! order.
+//! Handles the signals that end the program. They set a flag that long commands poll, so that these can shut down cleanly.
 
 #![forbid(unsafe_code)]
 

@@ -23,8 +23,8 @@ thread_local! {
     static WITHIN: RefCell<Vec<EngineId>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Where the events of each open engine go. Looked at only after a panic: an answer that is on its way
-/// carries a number instead of a pointer that all threads would count up and down.
+/// The event ring of each open engine. It is read only after a panic, so that a pending reply can carry a number instead of a reference
+/// count that all threads would contend for.
 static OPEN: Mutex<Vec<(EngineId, Weak<Events>)>> = Mutex::new(Vec::new());
 
 /// One open engine, and in the upper half of the number the process that opened it.

@@ -296,7 +296,7 @@ pub(crate) fn replace_signed(
     let tmp = beside(path);
     let file =
         disk.open(&tmp, OpenMode::CreateOrTruncate).map_err(|e| Error::io("create", &tmp, e))?;
-    let id = file.id().map_err(|e| Error::io("look at", &tmp, e))?;
+    let id = file.id().map_err(|e| Error::io("stat", &tmp, e))?;
     file.write_all_at(text(id).as_bytes(), 0).map_err(|e| Error::io("write", &tmp, e))?;
     take_place(disk, path, &tmp, &file)
 }

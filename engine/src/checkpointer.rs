@@ -37,7 +37,7 @@ impl Checkpointer {
         self.deleted.lock()
     }
 
-    /// These are not in the registry any more, and the checkpoint files may still tell of them.
+    /// Notes partitions that were deleted, and may still have lines in the checkpoint files.
     pub(crate) fn on_deleted(&self, names: impl IntoIterator<Item = TopicPartition>) {
         self.deleted().extend(names);
     }
@@ -71,14 +71,14 @@ impl Checkpointer {
 
     /// Replaces the checkpoint files of the data directory.
     pub(crate) fn write_checkpoints(&self, registry: &Registry) -> Result<()> {
-        // One at a time: an older state must not come last.
+        // The writes are serialized, so that an older state cannot overwrite a newer one.
         let _writing = self.writing.lock();
         // Another program's recovery points must not be replaced by ours.
         self.dir_fence.verify()?;
-        // Before the look at the registry: what is deleted from here on may still get its lines.
+        // The set is copied before the registry is read, since a partition that is deleted from here on may still get its lines.
         let deleted = self.deleted().clone();
         self.write_files(registry)?;
-        // Not sooner: who makes one of them anew must find the files written.
+        // The names are removed only now, because a caller that creates one of these partitions again must find the files written.
         self.deleted().retain(|name| !deleted.contains(name));
         Ok(())
     }

@@ -93,7 +93,7 @@ impl FileDeleter {
         }
     }
 
-    /// Unlinks what is due now. Gives when to look again, if anything is left.
+    /// Unlinks the files that are due. Returns the time until the next check, if any are left.
     pub(crate) fn unlink_now(&self) -> Option<Duration> {
         self.unlink_due(self.clock.monotonic());
         self.has_retired().then_some(UNLINK_INTERVAL)
@@ -119,14 +119,14 @@ impl FileDeleter {
     }
 }
 
-/// How often deleted files are looked at while there are some.
+/// How often the deleted files are checked while there are any.
 const UNLINK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a deleted file stays at least: a reader that found its segment just before may not have
 /// its lease yet.
 const GRACE: Duration = Duration::from_millis(500);
 
-/// Tells of a deleted file that could not be removed. The next open removes every `.deleted` file.
+/// Logs a deleted file that could not be removed. The next open removes every `.deleted` file.
 fn warn_if_not_removed(file: &Path, removed: std::io::Result<()>) {
     if let Err(error) = removed
         && error.kind() != std::io::ErrorKind::NotFound

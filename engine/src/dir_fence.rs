@@ -1,9 +1,8 @@
 //! Fences the engine when the data directory is no longer its own.
 //!
-//! Somebody may delete the lock file of a directory that is in use, move the directory, or put another one in its place. An
-//! engine that went on would call records durable that nobody finds again. So it compares what it has locked with what lies
-//! at the path of the directory: before it writes appends, if the last look was [`CHECK_INTERVAL`] ago, and before each new segment and
-//! each write of the checkpoint files.
+//! While a directory is in use, somebody may delete its lock file, move it, or replace it. An engine that went on would acknowledge records
+//! that nobody finds again. So it compares the files that it has locked with those at the directory's path: before it writes appends, if
+//! the last check is [`CHECK_INTERVAL`] old, and before each new segment and each write of the checkpoint files.
 //!
 //! | what happens | what comes of it |
 //! |---|---|
@@ -11,10 +10,10 @@
 //! | a program that does not know that lock, such as Apache Kafka, opens the directory then | the engine stops |
 //! | the directory is moved, replaced or deleted | the engine stops |
 //!
-//! An engine that stops refuses appends, tells nobody that anything is durable, and changes no file any more: whoever opens
-//! the directory finds it as after a kill. What can still be lost are records that were answered between the moment in which
-//! another program took the directory and the next look. Small appends to the page cache go without a look for up to a second,
-//! since a look costs more than they do.
+//! An engine that stops refuses appends, tells nobody that anything is durable, and changes no file any more: whoever opens the directory
+//! finds it as after a kill. What can still be lost are records that were answered between the moment in which another program took the
+//! directory and the next check. Small appends to the page cache go without a check for up to a second, since a look costs more than they
+//! do.
 
 #![forbid(unsafe_code)]
 
@@ -27,10 +26,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// Between two looks: each takes a microsecond.
+/// The time between two checks. Each takes a microsecond.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What an engine knows of its right to the directory.
+/// Checks that the engine still owns its data directory.
 pub(crate) struct DirFence {
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
@@ -38,7 +37,7 @@ pub(crate) struct DirFence {
     dir: PathBuf,
     /// Compares the lock with the file at its path. Readers have none.
     ask: OnceLock<Box<dyn Fn() -> LockStatus + Send + Sync>>,
-    /// When the next look is due, in nanoseconds of the clock that only counts.
+    /// When the next check is due, in nanoseconds of the monotonic clock.
     due: AtomicU64,
     /// Why the directory is not the engine's any more.
     lost: OnceLock<&'static str>,
@@ -67,12 +66,12 @@ impl DirFence {
         let _ = self.ask.set(Box::new(ask));
     }
 
-    /// True if the directory was lost when somebody looked last.
+    /// True if the directory was lost at the last check.
     pub(crate) fn is_lost(&self) -> bool {
         self.lost.get().is_some()
     }
 
-    /// Fails if the directory was lost when somebody looked last.
+    /// Fails if the directory was lost at the last check.
     ///
     /// # Errors
     /// [`Error::ReadOnly`] with the reason.
@@ -85,7 +84,7 @@ impl DirFence {
         }
     }
 
-    /// Looks if the last look was [`CHECK_INTERVAL`] ago.
+    /// Checks the directory if the last check is [`CHECK_INTERVAL`] old.
     ///
     /// # Errors
     /// As [`DirFence::check`].
@@ -100,7 +99,7 @@ impl DirFence {
         }
     }
 
-    /// Looks now.
+    /// Checks the directory now.
     ///
     /// # Errors
     /// As [`DirFence::check`].

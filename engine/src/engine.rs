@@ -123,9 +123,9 @@ struct Open {
     _here: OpenHere,
 }
 
-/// What the engine shares with its background.
+/// The state that the engine shares with its background jobs.
 pub(crate) struct Core {
-    /// For partitions: what opens them again.
+    /// A reference to this core, by which parked partitions reopen themselves.
     me: Weak<Core>,
     id: EngineId,
     config: Config,
@@ -153,7 +153,7 @@ pub(crate) struct Core {
     broker_epoch: AtomicI64,
     /// The mark of a broker's directory, as it is on disk.
     membership: Mutex<Option<Membership>>,
-    /// Of this open of the directory.
+    /// The number of this session.
     number: u64,
     mode: Mode,
     ours: bool,
@@ -175,7 +175,7 @@ pub(crate) struct Core {
     removed: Mutex<BTreeSet<TopicPartition>>,
     /// Values of partitions, cursors of groups.
     state: Arc<Store>,
-    /// What is to fail.
+    /// The faults that a test has injected.
     #[cfg(feature = "fault-injection")]
     faults: std::sync::OnceLock<io::Faults>,
     /// What earlier sessions left in journals; taken when it is not needed any more.
@@ -500,7 +500,7 @@ impl Engine {
         self.core.blanks_journals.store(true, Ordering::Relaxed);
     }
 
-    /// One round of chores, for callers who run the shards; true if more is to be recovered.
+    /// Runs one round of housekeeping, for callers that run the shards. Returns true if more is to be recovered.
     #[cfg(test)]
     pub(crate) fn keep(&self) -> Result<bool> {
         self.core.deleter.unlink_now();
@@ -514,7 +514,7 @@ impl Engine {
         self.core.space.dir_fence.watch(ask);
     }
 
-    /// Forgets the directory as a process that dies does.
+    /// Abandons the directory without a close, as a crash of the process does.
     #[cfg(test)]
     pub(crate) fn abandon(self) {
         *self.open.lock() = None;

@@ -39,7 +39,7 @@ pub(crate) const BACKUP_INCOMPLETE: &str = "loglane-backup-incomplete";
 pub(crate) fn check_is_complete(disk: &dyn Disk, dir: &Path) -> Result<()> {
     match disk.stat(&dir.join(BACKUP_INCOMPLETE)) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(e) => Err(Error::io("look into", dir, e)),
+        Err(e) => Err(Error::io("list", dir, e)),
         Ok(_) => Err(Error::Format {
             path: dir.to_owned(),
             reason: "this backup was interrupted, or is still being made, and lacks records; delete it and make another one".into(),
@@ -62,12 +62,12 @@ pub(crate) fn unique_name(name: &TopicPartition, kind: &str) -> String {
 
 /// True if a folder has what makes it a partition.
 pub(crate) fn holds_a_log(disk: &dyn Disk, folder: &Path) -> bool {
-    // Nearly every partition has this file, and one look is quicker than a listing.
+    // Nearly every partition has this file, and one `stat` is quicker than a listing.
     if disk.stat(&folder.join(PARTITION_METADATA)).is_ok() {
         return true;
     }
     match disk.list(folder) {
-        // The look above may have met an error of the disk.
+        // The `stat` above may have met an error of the disk.
         Ok(entries) => entries.iter().any(|DirEntry { name, .. }| {
             name == PARTITION_METADATA || names::base_offset(name, names::LOG).is_some()
         }),

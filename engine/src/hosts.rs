@@ -1,5 +1,5 @@
-//! What a host that writes segments itself leaves in a directory, for the next open: how far its logs are synced, and the
-//! epoch that a Kafka broker registered with last, so that a crash does not cost it its place.
+//! What a host that writes segments itself leaves in a directory, for the next open: how far its logs are synced, and the epoch that a
+//! Kafka broker registered with last, so that it stays an eligible leader after a crash.
 //!
 //! A broker that registers says which epoch it had before, and reads that from the marks of a clean shutdown. If it is
 //! the one that the controller knows, the broker stays eligible as a leader; if not, it may have lost records. Here it

@@ -34,7 +34,7 @@ pub struct Woken {
 /// A log, and the offset from which records are wanted.
 type Interest = (Arc<LogShared>, i64);
 
-/// One armed poll.
+/// One waiting long poll. Kafka's class for this is `DelayedFetch`.
 struct Poll {
     /// Let go of when it is over: its deadline may come much later.
     interests: ArcSwapOption<Vec<Interest>>,
@@ -52,7 +52,7 @@ struct Mark {
     limit: i64,
 }
 
-/// What is there for a poll.
+/// The bytes that are available to a poll.
 struct PollStatus {
     bytes: u64,
     /// One of the offsets cannot be read.
@@ -83,7 +83,7 @@ impl Poll {
         found
     }
 
-    /// Wakes whoever waits, if there is enough or something to be told; else waits on.
+    /// Completes the poll if it has enough bytes or an error. Otherwise it registers the poll again.
     fn try_complete(self: Arc<Self>) {
         while let Some(interests) = self.interests.load_full() {
             let found = self.find(&interests);
@@ -210,7 +210,7 @@ pub(crate) fn wait_until_readable(
     shard.wait(answer).map(drop)
 }
 
-/// Something armed, with a deadline.
+/// A wait with a deadline.
 trait Armed: Send + Sync {
     /// Its time is over. Nothing happens the second time.
     fn time_is_over(&self);
@@ -296,7 +296,7 @@ pub(crate) struct LongPolls {
 #[derive(Default)]
 struct PollTimers {
     deadlines: BinaryHeap<Reverse<Deadline>>,
-    /// Look through them when they are so many.
+    /// At this number of deadlines the finished ones are purged.
     forget_at: usize,
     stopped: bool,
 }
@@ -419,8 +419,8 @@ impl LongPolls {
 }
 
 impl PollTimers {
-    /// Polls that were over before their deadline go, once they may be most of what is kept: each look
-    /// at all of them is paid for by as many that were armed since the last.
+    /// Purges the deadlines of finished polls once they may be the majority. So the cost of a purge is spread over the polls that were
+    /// added since the last one.
     fn forget_most(&mut self) {
         if self.deadlines.len() >= self.forget_at.max(DEADLINES_KEPT) {
             self.deadlines.retain(|Reverse(deadline)| !deadline.armed.is_over());

@@ -59,7 +59,7 @@ impl Membership {
             Err(Error::Format { .. }) => String::new(),
             Err(error) => return Err(error),
         };
-        let id = disk.file_id(&path).map_err(|e| Error::io("look at", &path, e))?;
+        let id = disk.file_id(&path).map_err(|e| Error::io("stat", &path, e))?;
         let mut mark = parse(&text).unwrap_or(Membership::new("", -1, -1));
         mark.may_lack_records |= mark.cluster_id.is_empty() || !text.ends_with(&signature(id));
         Ok(Some(mark))

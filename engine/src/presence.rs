@@ -15,6 +15,6 @@ pub(crate) fn present(disk: &dyn Disk, path: &Path) -> Result<Present> {
     match disk.file_id(path) {
         Ok(id) => Ok(Some(id)),
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(Error::io("look at", path, e)),
+        Err(e) => Err(Error::io("stat", path, e)),
     }
 }

@@ -141,7 +141,7 @@ impl Entry {
     }
 }
 
-/// Most partitions are opened without a word: nothing is kept for them.
+/// Most partitions open without a finding, and no report is kept for them.
 fn boxed(report: RecoveryReport) -> Option<Box<RecoveryReport>> {
     (report != RecoveryReport::default()).then(|| Box::new(report))
 }
@@ -168,7 +168,7 @@ impl Registry {
             + each.sum::<u64>()
     }
 
-    /// Looks at each partition, by name. None can be made or deleted meanwhile.
+    /// Visits each partition, in order of name. None can be made or deleted meanwhile.
     pub(crate) fn for_each(&self, visit: impl FnMut(&Entry)) {
         let entries = self.entries.read();
         entries.values().map(Arc::as_ref).for_each(visit);

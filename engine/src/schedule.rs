@@ -84,7 +84,7 @@ impl ScheduleState {
     }
 }
 
-/// A thread without a job looks up this often.
+/// An idle thread wakes this often.
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
 impl Schedule {

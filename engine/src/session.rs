@@ -1,4 +1,4 @@
-//! What one open of a directory leaves for the next, if it is not closed.
+//! The session file, which tells the next open how a session ended that was not closed cleanly.
 //!
 //! ```text
 //! loglane-session    "version 1\n" "session <number>\n" "mount <id>\n" "doubt\n" "hosted\n" "copied\n" "file <number> <made>\n"
@@ -80,7 +80,7 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Session>> {
     bytes.truncate(read);
     // Torn or of another version: then it says nothing, which costs time, not records.
     let Some(text) = std::str::from_utf8(&bytes).ok() else { return Ok(None) };
-    let id = file.id().map_err(|e| Error::io("look at", &path, e))?;
+    let id = file.id().map_err(|e| Error::io("stat", &path, e))?;
     let signed = text.lines().find(|line| line.starts_with("file "));
     let is_other = signed.is_some_and(|line| id.is_some_and(|id| !is_signature_of(line, id)));
     Ok(parse(text)

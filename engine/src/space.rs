@@ -29,9 +29,9 @@ use std::time::Duration;
 /// The file that holds the reserve.
 pub(crate) const RESERVE_FILE: &str = "loglane-reserve";
 
-/// Bytes appended between two looks at the free space.
+/// The bytes that are appended between two checks of the free space.
 const CHECK_BYTES: u64 = 4 << 20;
-/// How often a full disk is looked at again.
+/// How often a full disk is checked again.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Retention looks at partitions over a limit of size once they have sealed this much. Less can wait for its next round, and a
 /// program that has just stored a few records can still pin them.
@@ -210,7 +210,7 @@ impl Space {
         std::mem::take(&mut *self.oversized.lock())
     }
 
-    /// True while space is short. Looks, so that it ends when somebody else has made room.
+    /// True while space is short. It checks the disk, so it notices when another program has freed space.
     pub(crate) fn is_low(&self) -> bool {
         if self.wanted_bytes > 0 {
             self.check_free_space(0);
@@ -220,7 +220,7 @@ impl Space {
         self.low.load(Ordering::Relaxed)
     }
 
-    /// True while appends are refused. Looks, as [`Space::is_low`] does.
+    /// True while appends are refused. It checks the disk, as [`Space::is_low`] does.
     pub(crate) fn is_full(&self) -> bool {
         self.is_low() && self.full.load(Ordering::Relaxed)
     }

@@ -133,7 +133,7 @@ fn read(disk: &dyn Disk, dir: &Path) -> Result<Vec<u8>> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         opened => opened.map_err(|e| Error::io("open", &path, e))?,
     };
-    let length = file.len().map_err(|e| Error::io("look at", &path, e))?;
+    let length = file.len().map_err(|e| Error::io("stat", &path, e))?;
     let mut bytes = vec![0; usize::try_from(length).unwrap_or_default().min(FILE_BYTES_MAX)];
     let read = file.read_up_to(&mut bytes, 0).map_err(|e| Error::io("read", &path, e))?;
     bytes.truncate(read);
@@ -155,7 +155,7 @@ impl TransientPartitions {
         self.try_has(disk, folder, name).unwrap_or(false)
     }
 
-    /// As [`TransientPartitions::has`], for who must not take a partition for whole that cannot be read.
+    /// As [`TransientPartitions::has`], for a caller that must not take a partition for whole that cannot be read.
     pub(crate) fn try_has(
         &self,
         disk: &dyn Disk,
@@ -166,8 +166,7 @@ impl TransientPartitions {
     }
 }
 
-/// Lists a directory for who only reads, and tells which partitions of the list do not count. No topic came or went
-/// meanwhile.
+/// Lists a directory for a read-only view, and tells which partitions of the list do not count. No topic came or went meanwhile.
 ///
 /// # Errors
 /// Those of `list`; [`Error::Io`].

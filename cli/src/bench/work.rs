@@ -1,4 +1,4 @@
-//! Where a measurement works, how much it may write there, and how it reports.
+//! The work directory of a measurement, its limit of written bytes, and its reports.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Finds out which records the reader of the output has taken. Only these are committed.
+//! Tracks which printed records the reader of the output has read. Only these are committed.
 //!
 //! `consume --group g | head -1` prints into a pipe that holds more than its reader takes. The next run prints the
 //! records again that were still in the pipe, or that were never written.

@@ -1,5 +1,5 @@
-//! Changes the groups of a directory. If a broker has the directory, the broker does it. Otherwise this process does
-//! it, as soon as no other one has the directory.
+//! Commits and deletes the offsets of a directory's groups. If a broker has the directory, the broker does it. Otherwise this process does
+//! it, as soon as it gets the directory's lock.
 
 #![forbid(unsafe_code)]
 

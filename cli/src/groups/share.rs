@@ -1,4 +1,4 @@
-//! Shows how far a share group has got.
+//! Shows the start offsets and the lag of a share group.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! `loglane produce`: stores each line of stdin as a record, with many batches under way at a time.
+//! `loglane produce`: stores each line of stdin as a record, with many batches in flight.
 //!
 //! One thread reads the lines, gathers them into batches and submits these, and the engine's shards write them. A batch
 //! is submitted when it is full, when the input pauses, or at the end. The input may end with the file, by a signal or

@@ -1,4 +1,4 @@
-//! Gathers records into batches, keeps many batches under way, and knows which lines are stored.
+//! Accumulates records into batches, keeps many batches in flight, and tracks which lines are stored.
 
 #![forbid(unsafe_code)]
 

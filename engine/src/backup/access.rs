@@ -57,7 +57,7 @@ impl<'a> Access<'a> {
 
     /// Gives each file and folder the owner and mode of its original. A folder that was there does not become more open.
     pub(super) fn copy_to_all(&self) -> Result<()> {
-        let original = fs::metadata(self.dir).map_err(|e| Error::io("look at", self.dir, e))?;
+        let original = fs::metadata(self.dir).map_err(|e| Error::io("stat", self.dir, e))?;
         let allowed = self.found.as_ref().map_or(DIR_BITS, |found| found.mode() | !0o077);
         copy_within(self.dir, self.to, &original)
             .and_then(|()| set(self.to, owner_of(&original), original.mode() & allowed & DIR_BITS))

@@ -355,7 +355,7 @@ impl Copier<'_> {
             Err(_) => return Ok(false),
             Ok(()) => {}
         }
-        match self.disk.file_id(to).map_err(|e| Error::io("look at", to, e))? == Some(*id) {
+        match self.disk.file_id(to).map_err(|e| Error::io("stat", to, e))? == Some(*id) {
             true => Ok(true),
             // Compaction has put another file in its place.
             false => Err(Error::io("link", from, ErrorKind::StaleNetworkFileHandle.into())),
@@ -373,7 +373,7 @@ impl Copier<'_> {
         let path = names::path(self.to, segment.base_offset(), names::LOG);
         let from = segment.file(&log_snapshot.shared.open_files)?;
         let stat = log_snapshot.overlay.stat(segment.path());
-        let modified = stat.map_err(|e| Error::io("look at", segment.path(), e))?.modified;
+        let modified = stat.map_err(|e| Error::io("stat", segment.path(), e))?.modified;
         let mode = if there.is_some() { OpenMode::ReadWrite } else { OpenMode::CreateNew };
         let to = self.disk.open(&path, mode).map_err(|e| Error::io("create", &path, e))?;
         let at = there.unwrap_or(0).min(bytes);

@@ -177,8 +177,8 @@ pub(crate) fn copy(
 /// Within the data directory a copy would be one of its folders: a partition perhaps, and at least one that Kafka does not
 /// start with.
 fn check_is_outside(dir: &Path, to: &Path) -> Result<()> {
-    let home = dir.canonicalize().map_err(|e| Error::io("look at", dir, e))?;
-    let absolute = std::path::absolute(to).map_err(|e| Error::io("look at", to, e))?;
+    let home = dir.canonicalize().map_err(|e| Error::io("stat", dir, e))?;
+    let absolute = std::path::absolute(to).map_err(|e| Error::io("stat", to, e))?;
     // Links may lead back; of what does not exist yet the folder that does tells.
     let there = absolute.ancestors().find_map(|folder| folder.canonicalize().ok());
     if there.is_some_and(|there| there.starts_with(&home)) {

@@ -382,7 +382,7 @@ pub(super) fn copy_file(
     to: &Path,
 ) -> Result<()> {
     let original = from_disk.open(from, OpenMode::Read).map_err(|e| Error::io("open", from, e))?;
-    let length = original.len().map_err(|e| Error::io("look at", from, e))?;
+    let length = original.len().map_err(|e| Error::io("stat", from, e))?;
     let copy = disk.open(to, OpenMode::CreateNew).map_err(|e| Error::io("create", to, e))?;
     let copied = copy.copy_from(original.as_ref(), length).map_err(|e| Error::io("copy to", to, e));
     if copied.as_ref().is_err_and(is_passing) {

@@ -54,7 +54,7 @@ struct CompactionRequest {
     answer: SyncSender<Result<CompactionRun>>,
 }
 
-/// A look at all partitions, one run after the other.
+/// One round of the cleaner over all partitions.
 #[derive(Default)]
 struct CleanerRound {
     /// When the next one begins.
@@ -201,7 +201,7 @@ impl Compactor {
         self.run(target)
     }
 
-    /// One partition, with what becomes of it noted.
+    /// Compacts one partition, and records the result.
     fn run(&self, target: &dyn CompactionTarget) -> Result<CompactionRun> {
         self.throttle.begin();
         let tools = CleanerContext {
@@ -235,11 +235,11 @@ impl Compactor {
                 }
             }
         }
-        // Somebody cuts the log all the time.
+        // The log was truncated during every try.
         Err(Error::Busy { partition: target.shared().name.to_string(), queued: 0 })
     }
 
-    /// From now on a thread does what callers ask for, by [`Compactor::work`]; the first look comes after `interval`.
+    /// From now on a thread does what callers ask for, by [`Compactor::work`]; the first round comes after `interval`.
     pub(crate) fn begin(&self, interval: Duration) {
         self.asked.lock().get_or_insert_default();
         self.round.lock().at = self.clock.monotonic() + interval;

@@ -33,7 +33,7 @@ pub(super) struct Filter<'a> {
     pub(super) records_kept: u64,
 }
 
-/// What became of a batch.
+/// What the filter has done with a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum BatchOutcome {
     /// Written as it was.

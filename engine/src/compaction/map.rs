@@ -83,14 +83,13 @@ impl OffsetMap {
         let mut hasher = self.hashes.build_hasher();
         hasher.write(key);
         let first = hasher.finish();
-        // Of the key and a byte more: for who does not know the hash's key that is another number.
+        // The second hash is that of the key and one more byte, which is independent of the first for anybody without the secret.
         hasher.write_u8(1);
         (first, (hasher.finish() >> 32) as u32)
     }
 
-    /// Reads the slot where a key's search will begin, and does nothing with it: who has many keys
-    /// touches all of them first, with nothing between. The CPU then waits for memory once, and not
-    /// for each: a slot that is in no cache costs more than parsing its record.
+    /// Prefetches the slot where the search for a key will begin. A caller with many keys prefetches all of them first, so that the cache
+    /// misses overlap: a miss costs more than parsing the record.
     pub(crate) fn touch(&self, hash: KeyHash) {
         std::hint::black_box(self.slots.get(start(hash.0, self.slots.len())).map(|s| s.number));
     }

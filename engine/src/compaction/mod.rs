@@ -19,10 +19,9 @@
 //! | `compactor.rs` | which partition next, how fast |
 //! | `status.rs` `find.rs` | what hosts see; the newest record of a key |
 //!
-//! Only sealed segments below the recovery point are read, and it is on disk before the first of them
-//! is replaced: a restart writes nothing from the journal into a segment that is not the one it was
-//! written for. The work is done on the cleaner's thread or on that of who asked; the shard
-//! only exchanges names. What a partition's compaction meets is its own: others go on.
+//! Only sealed segments below the recovery point are read, and it is on disk before the first of them is replaced: a restart writes nothing
+//! from the journal into a segment that is not the one it was written for. The work is done on the cleaner's thread or on the caller's; the
+//! shard only exchanges names. What a partition's compaction meets is its own: others go on.
 
 #![forbid(unsafe_code)]
 

@@ -303,8 +303,8 @@ fn control_type(batch: &Batch<'_>) -> std::result::Result<Option<ControlType>, B
     Ok(first.and_then(|record| record.key).and_then(ControlType::from_key))
 }
 
-/// The aborted transactions that a segment's index file lists; none if it has no such file. One that
-/// does not add up is passed over: the log itself says the same.
+/// The aborted transactions that a segment's index file lists; none if it has no such file. A corrupt file is ignored: the log itself says
+/// the same.
 fn read_txn_index(shared: &LogShared, segment: &Segment) -> Result<Vec<AbortedTxn>> {
     let path = names::path(&shared.dir, segment.base_offset(), names::TXN_INDEX);
     let file = match shared.open_files.disk().open(&path, OpenMode::Read) {

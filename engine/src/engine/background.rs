@@ -14,7 +14,7 @@ use crate::scrub;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Between two partitions that are recovered in the background: those that somebody waits for go first.
+/// The pause between two background recoveries, so that partitions which a caller waits for go first.
 const RECOVER_PAUSE: Duration = Duration::from_micros(200);
 
 impl Core {
@@ -83,7 +83,7 @@ impl Core {
         self.compactor.end();
     }
 
-    /// Does a job. Gives after how long it is due again, if not only when somebody asks.
+    /// Runs a job. Returns the time until it is due again, or `None` if it runs only on request.
     pub(super) fn work(&self, job: Job) -> Option<Duration> {
         let ms = Duration::from_millis;
         match job {
@@ -147,8 +147,7 @@ impl Core {
     }
 }
 
-/// What compacts the directory's partitions. It knows the registry only while that lives, since
-/// partitions know it.
+/// Builds the compactor. It holds the registry weakly, since the partitions hold the compactor.
 pub(super) fn compactor(
     config: &Config,
     disk: &Arc<dyn Disk>,

@@ -12,8 +12,8 @@ use crate::registry::Entry;
 use std::path::Path;
 use std::sync::Arc;
 
-/// As many partitions share a sync of the file system at least. It writes what other programs have changed too, so a few
-/// are better synced file by file.
+/// The least number of partitions for which one `syncfs` is used. It also writes the data of other programs, so a few partitions are better
+/// synced file by file.
 const TOGETHER_MIN: usize = if cfg!(test) { 2 } else { 8 };
 
 /// Files that a partition keeps open until the shared sync has come: its log, two indexes, a snapshot.
@@ -55,7 +55,7 @@ impl Core {
         }
         for partition in &awake {
             if let Err(error) = partition.begin_close() {
-                // Its close tries again, and tells.
+                // The partition's own close retries, and reports the error.
                 tracing::debug!(partition = %partition.name(), %error, "not closed with the others");
             }
         }

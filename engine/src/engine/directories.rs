@@ -142,7 +142,7 @@ impl Core {
         if let [first, .., last] = doomed {
             let id = self.topic_id(first)?;
             match change.intend(Kind::Delete, id, 0..last.name.partition().saturating_add(1)) {
-                // What makes room works on a full disk.
+                // A deletion frees space, so it has to work on a full disk.
                 Err(Error::NoSpace { .. }) => {}
                 written => written?,
             }

@@ -31,10 +31,10 @@ use std::time::Duration;
 /// Partitions whose files are synced at once to be parked.
 const BATCH: usize = 32;
 
-/// Tries to park a partition before it is left for the next look: its files are synced between two of them.
+/// Tries to park a partition before it is left for the next round: its files are synced between two of them.
 const TRIES: u32 = 200;
 
-/// Between two tries.
+/// The pause between two tries.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// Partitions that are to be parked, with how long nobody has used them.
@@ -44,7 +44,7 @@ type Idle = Vec<(Partition, Duration)>;
 #[derive(Default)]
 pub(super) struct Parking {
     idle: Idle,
-    /// Steps before those that are left wait for the next look.
+    /// Steps before those that are left wait for the next round.
     tries: usize,
 }
 
@@ -85,8 +85,8 @@ impl Core {
         self.idle(idle_for, self.config.open_partitions_max.unwrap_or(usize::MAX))
     }
 
-    /// Those that nobody has used for `idle_for`, and of the others as many as are open over `open_max`, if
-    /// nobody has used them since the last look. Those that were idle for longest come first.
+    /// Those that nobody has used for `idle_for`, and of the others as many as are open over `open_max`, if nobody has used them since the
+    /// last round. Those that were idle for longest come first.
     fn idle(&self, idle_for: Duration, open_max: usize) -> Idle {
         if idle_for == Duration::MAX && open_max == usize::MAX {
             return Vec::new();

@@ -6,8 +6,8 @@
 //!           └── its own epoll: poll_fd readable, or the time that poll said is over ◀┘
 //! ```
 //!
-//! A host that also serves others asks for a thread for chores ([`crate::EngineOptions::chores_thread`]). Then a poll runs the
-//! shards alone, and leaves a shard out that another thread runs while it waits for an answer.
+//! A host that also serves others asks for a housekeeping thread ([`crate::EngineOptions::chores_thread`]). Then a poll runs the shards
+//! alone, and leaves a shard out that another thread runs while it waits for an answer.
 //!
 //! Some threads come when there is work that takes too long for a poll: one that writes journal files from end
 //! to end when durable appends begin; those of the plain backend for calls that block on the disk; the one that
@@ -26,11 +26,11 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A host looks in this often, for what is due by the clock.
+/// A host polls at least this often, for the timers.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The event of the host's own waker; shards have their numbers.
 const WAKER: u64 = u64::MAX;
-/// Most events of one look.
+/// The most events that one call of epoll returns.
 const WOKEN_MAX: usize = 32;
 
 /// What a poll leaves to do.

@@ -50,7 +50,7 @@ pub(crate) struct Scope<'a> {
 }
 
 impl Scope<'_> {
-    /// Does it all.
+    /// Runs the round.
     pub(super) fn round(&self, is_stopping: impl Fn() -> bool) -> Round {
         let mut round = Round::default();
         for entry in self.registry.all() {
@@ -184,7 +184,7 @@ impl Scope<'_> {
     }
 }
 
-/// Tells the host.
+/// Reports the deletion as an event.
 fn note(partition: &Partition, deleted: &[DeletedSegment]) {
     if deleted.is_empty() {
         return;
@@ -206,7 +206,7 @@ struct OldestSegment {
 
 impl OldestSegment {
     fn new(facts: &crate::retention::policy::SegmentFacts) -> OldestSegment {
-        // What does not say how old it is goes last.
+        // A segment of unknown age is deleted last.
         let last_append_ms = facts.last_append_ms.unwrap_or(i64::MAX);
         OldestSegment { last_append_ms, base_offset: facts.base_offset }
     }

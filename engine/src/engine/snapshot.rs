@@ -8,11 +8,11 @@ use crate::schedule::Job;
 use crate::snapshot::{DirSnapshot, Responder};
 use std::time::Duration;
 
-/// The engine looks for requests of other processes this often. A look is one system call.
+/// The engine polls for requests of other processes this often. A poll is one system call.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// After a request it looks more often, because a backup asks again when it has copied the records.
+/// After a request it polls more often, because a backup asks again when it has copied the records.
 const POLL_INTERVAL_AFTER_REQUEST: Duration = Duration::from_millis(5);
-/// So many looks come that often.
+/// The number of polls at the shorter interval.
 const FAST_POLLS: u32 = 200;
 
 /// What answers the requests of other processes.

@@ -43,7 +43,7 @@ struct PreviousRun {
     interrupted: Vec<Intent>,
     names: Names,
     offsets: StoredOffsets,
-    /// Who had it open last, if that was an engine.
+    /// The previous session, if an engine had the directory open.
     before: Option<Session>,
     /// How far the logs of a host are synced, if a host wrote them.
     synced: Option<PartitionOffsets>,
@@ -159,7 +159,7 @@ impl PreviousRun {
 
     /// The session that begins.
     fn session(&self) -> Session {
-        // One is left out: cuts of what earlier sessions have in journals (`journal/void.rs`).
+        // One session number is skipped. It is for truncations of what earlier sessions have in their journals (`journal/void.rs`).
         let before = self.before.as_ref().map_or(0, |before| before.number + 1);
         let number = self.replay.next_session.max(before) + 1;
         let (mount, hosted) = (self.mount.clone(), self.synced.is_some());

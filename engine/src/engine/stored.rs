@@ -1,6 +1,6 @@
 //! Reads the offset checkpoints of a directory at the open, and reports the losses that they show.
 //!
-//! One that does not add up takes nothing else with it: what it said is found in the logs as far as they have it.
+//! A corrupt checkpoint file affects nothing else: its offsets are recovered from the logs, as far as these have them.
 
 #![forbid(unsafe_code)]
 
@@ -24,7 +24,7 @@ pub(crate) struct StoredOffsets {
     first_segments: PartitionOffsets,
     /// Without them nobody knows what was synced.
     has_recovery_points: bool,
-    /// What is wrong with files that do not add up.
+    /// What is wrong with the corrupt files.
     faults: Vec<Error>,
 }
 
@@ -108,7 +108,7 @@ impl StoredOffsets {
         lines.filter(|name| !names.has(name)).cloned().collect()
     }
 
-    /// Says which files did not add up, and which partitions are gone though nobody deleted them.
+    /// Reports corrupt checkpoint files, and partitions that are missing though nobody deleted them.
     pub(super) fn tell(&self, events: &Events, mode: Mode, names: &Names) {
         for fault in &self.faults {
             tracing::warn!(%fault, "rebuilding a checkpoint file from the logs");

@@ -34,12 +34,12 @@ const FRAME_BYTES_WORTH: u64 = 32 << 10;
 /// The disk begins on a segment when this much of it is in the journal: an open after the process died, which syncs what is
 /// left, finds little.
 const WRITEBACK_BYTES: u32 = 1 << 20;
-/// An idle journal looks up this often, in case a wake-up went wrong.
+/// An idle journal wakes this often, in case a wake-up was lost.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// How soon it looks again for a file whose directory is being renamed.
 const RENAME_WAIT: Duration = Duration::from_millis(5);
 
-/// What one thread owns.
+/// The state of the journal's thread.
 pub(super) struct Core {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
@@ -96,7 +96,7 @@ struct SyncInFlight {
     left: usize,
 }
 
-/// What became of a log's new bytes.
+/// How far the new bytes of a log were journalled.
 #[derive(PartialEq, Eq)]
 enum JournalProgress {
     All,
@@ -319,7 +319,7 @@ impl Core {
             (told.end, self.dir.join(&told.folder))
         };
         if log.says_cut {
-            // The host has thought better of it. What comes now must not go with what it wanted to cut.
+            // The host has withdrawn its truncation. Later appends must not be lost with the range that it meant to truncate.
             log.says_cut = false;
             self.stated.insert(log.state.name.clone(), log.synced.offset.0);
             checkpoint::write_offsets(self.disk.as_ref(), &self.dir.join(SYNCED), &self.stated)?;
@@ -485,7 +485,7 @@ impl Core {
         self.open_bytes = 0;
     }
 
-    /// Takes what has finished; true if there was anything.
+    /// Processes completed frames and syncs. Returns true if there were any.
     fn reap(&mut self) -> Result<bool> {
         let mut reaped = std::mem::take(&mut self.reaped);
         let any = self.commit.reap(&mut reaped);
@@ -610,7 +610,7 @@ impl TrackedLog {
         if std::mem::take(&mut self.asked) && matches!(told.cutting, TruncationState::Asked(_)) {
             told.cutting = TruncationState::Done;
             drop(told);
-            // With the lock, or the waiter may be between its look and its sleep.
+            // This takes the lock, since the waiter may be between its check and its sleep.
             drop(shared.news());
             shared.cut.notify_all();
         } else {

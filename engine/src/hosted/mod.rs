@@ -298,7 +298,7 @@ impl HostedLog {
         }
         if !std::mem::replace(&mut self.state.told().released, true) {
             self.shared.notify(&self.state, 0);
-            // With the lock, or the waiter may be between its look and its sleep.
+            // This takes the lock, since the waiter may be between its check and its sleep.
             drop(self.shared.news());
             self.shared.cut.notify_all();
         }
@@ -320,14 +320,14 @@ struct Shared {
     waker: Arc<Waker>,
     stop: AtomicBool,
     news: Mutex<Notifications>,
-    /// For who waits for news: one of them takes all.
+    /// Wakes a thread that waits for durable offsets. One such thread takes all notifications.
     came: Condvar,
-    /// For who waits in [`HostedLog::before_cut`].
+    /// Wakes the threads that wait in [`HostedLog::before_cut`].
     cut: Condvar,
     counts: Counts,
 }
 
-/// What the journal's thread has not looked at.
+/// The logs with changes that the journal's thread has not processed yet.
 #[derive(Default)]
 struct Queue {
     /// Logs of which something is new.
@@ -456,7 +456,7 @@ impl Shared {
     }
 }
 
-/// A log as the host told of it.
+/// A log as the host has reported it.
 struct LogState {
     number: usize,
     token: u64,
@@ -484,7 +484,7 @@ enum TruncationState {
     No,
     /// To this offset.
     Asked(Offset),
-    /// It may.
+    /// The host may truncate now.
     Done,
 }
 

@@ -1,9 +1,9 @@
 //! All files of one partition, while its writer may be at work.
 //!
-//! A look checks the files as one [`Listing`] has them, and [`confirm`] decides which of its findings count. What is left then is a state
-//! that the files really had. It is damage unless a writer leaves it between two of its steps: such a state is what a kill would
-//! leave, and it is a note. After a crash of the machine the next open mends more, from journals for example. What it would find
-//! tells which findings are damage ([`NextOpen`]).
+//! A pass checks the files as one [`Listing`] has them, and [`confirm`] decides which of its findings count. What is left then is a state
+//! that the files really had. It is damage unless a writer leaves it between two of its steps: such a state is what a kill would leave, and
+//! it is a note. After a crash of the machine the next open mends more, from journals for example. What it would find tells which findings
+//! are damage ([`NextOpen`]).
 
 #![forbid(unsafe_code)]
 
@@ -74,20 +74,20 @@ struct Check<'c, 'p> {
     progress: &'c mut dyn FnMut(u64) -> bool,
     /// The session and the last segment at the first moment. Later segments are not checked, since a writer can be faster than the check.
     first: Option<(WriterState, i64)>,
-    /// Segments without damage. A later look reads them again only if their basis has changed.
+    /// Segments without damage. A later pass reads them again only if their version has changed.
     whole: BTreeMap<i64, (SegmentVersion, SegmentFindings)>,
-    /// What the last look has found.
+    /// What the last pass has found.
     found: PartitionFindings,
 }
 
-/// What the segments of a look say together.
+/// What the segments of a pass say together.
 #[derive(Default)]
 struct Shape {
     /// Offsets that no segment has, with the base of the segment before them.
     gaps: Vec<(i64, i64, i64)>,
     /// Something shows that the log was compacted, here or where it was copied from.
     is_sparse: bool,
-    /// The base of the last segment and the end of the log, if the look came so far.
+    /// The base of the last segment and the end of the log, if the pass came so far.
     end: Option<(i64, i64)>,
 }
 

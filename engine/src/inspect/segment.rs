@@ -95,7 +95,7 @@ pub(super) fn walk(
                 walk = lagging(walk.again_from(here, offset_here)?);
                 continue;
             }
-            // The walk has read ahead into reserved space, which a busy writer has filled since. Each look would meet that somewhere.
+            // The walk has read ahead into reserved space, which a busy writer has filled since. Each pass would meet that somewhere.
             Ok(Some(Step::Damage { .. })) if expected.may_lag && read_twice != Some(here) => {
                 read_twice = Some(here);
                 walk = lagging(walk.again_from(here, offset_here)?);

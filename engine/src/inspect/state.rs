@@ -25,7 +25,7 @@ struct StateFile<'a> {
     dir: &'a Path,
 }
 
-/// A look reads one file through one descriptor, and a writer only appends to that file. So there is no moment to compare.
+/// A pass reads one file through one descriptor, and a writer only appends to that file. So there is no listing to compare.
 impl Subject for StateFile<'_> {
     type Listing = ();
     /// The file, a position and a length.

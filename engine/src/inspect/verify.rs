@@ -118,8 +118,8 @@ impl Verifier {
 /// Checks every byte of a partition's directory. `progress` is told the bytes walked since its last
 /// call, and may stop the check by giving false.
 ///
-/// Another process may write meanwhile, whatever `state` says. Damage is reported if two looks in a row find it while the files
-/// that it rests on stay the same, and the next open does not mend it.
+/// Another process may write meanwhile, whatever `state` says. Damage is reported if two passes in a row find it while the files that it
+/// rests on stay the same, and the next open does not mend it.
 ///
 /// # Errors
 /// [`crate::Error::NotFound`] if the partition is not there, or is deleted during the call; [`crate::Error::Io`]: what could

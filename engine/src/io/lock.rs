@@ -70,7 +70,7 @@ impl DirLock {
         }
         file.tell();
         dir.tell();
-        let path = std::path::absolute(path).map_err(|e| Error::io("look at", path, e))?;
+        let path = std::path::absolute(path).map_err(|e| Error::io("stat", path, e))?;
         Ok(DirLock { path, file: Mutex::new(file), dir })
     }
 

@@ -20,7 +20,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// How a directory was found.
+/// How the previous session ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LastShutdown {
     /// Closed.
@@ -87,8 +87,7 @@ pub(crate) fn open(
     Ok(store)
 }
 
-/// The values as the file has them, for those who only look, with what only journals have; and what of the
-/// file is damaged.
+/// The values as the file has them, for read-only views, with what only journals have; and what of the file is damaged.
 ///
 /// # Errors
 /// [`Error::Format`] for a file of another version, [`Error::Io`].

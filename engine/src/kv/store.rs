@@ -127,7 +127,7 @@ pub(crate) struct Ticket {
     bytes: u64,
 }
 
-/// What became of the wish to sync.
+/// The result of a request for a sync.
 pub(crate) enum SyncStart {
     /// Everything is synced.
     Done,
@@ -215,7 +215,7 @@ impl Store {
         self.lock().values.topic_id(name)
     }
 
-    /// Looks at all values; nobody else gets at them meanwhile.
+    /// Runs a closure on all values, under the store's lock.
     ///
     /// # Errors
     /// As [`Store::get`].
@@ -296,8 +296,8 @@ impl Store {
         Ok(())
     }
 
-    /// The file to sync for everything written so far; to be answered by one [`Store::on_synced`].
-    /// One at a time: of two that fail together, one may be told that all is well.
+    /// The file to sync for everything written so far; to be answered by one [`Store::on_synced`]. One at a time: of two that fail
+    /// together, one may report success.
     ///
     /// # Errors
     /// The file was to be written anew first, and could not be.
@@ -390,7 +390,7 @@ impl Store {
     /// As [`Store::write`] and [`Store::sync_now`].
     pub(crate) fn forget_partition(&self, name: &TopicPartition) -> Result<()> {
         let changes = self.lock().values.for_partition(name);
-        // What damage hides is not looked for.
+        // Values in the damaged ranges are not searched.
         if changes.is_empty() || !self.lock().damage.is_empty() {
             return Ok(());
         }
@@ -398,8 +398,8 @@ impl Store {
         self.sync_now()
     }
 
-    /// Takes groups back to the end of a log that had read further, on disk when this returns. Gives how many. If it
-    /// `was_cut`, and has not only lost what was never durable, that concerns groups in `__consumer_offsets` too.
+    /// Lowers the committed offsets that lie beyond the end of a log, and syncs them. Gives how many. If it `was_cut`, and has not only
+    /// lost what was never durable, that concerns groups in `__consumer_offsets` too.
     ///
     /// # Errors
     /// As [`Store::write`] and [`Store::sync_now`].
@@ -414,7 +414,7 @@ impl Store {
         let log = CutLog { name, topic_id, end, concerns_others };
         let mut inner = self.lock();
         let (changes, count) = inner.values.lowered(&log);
-        // What damage hides is not looked for.
+        // Values in the damaged ranges are not searched.
         if !changes.is_empty() && inner.damage.is_empty() {
             self.write_locked(&mut inner, &changes)?;
             self.sync_locked(&mut inner)?;
@@ -474,7 +474,7 @@ impl Store {
             renamed.map(|()| file).map_err(|e| Error::io("rename to", &self.path, e))
         });
         if made.is_err() {
-            // It takes space that somebody may need.
+            // The unfinished file is removed, to free its space.
             let _ = self.disk.remove_file(&fresh);
         }
         made

@@ -166,7 +166,7 @@ impl Log {
         }
         let path = self.active.segment.path().to_owned();
         // Where nothing was ever written there are zeros.
-        let stat = |e| Error::io("look at", &path, e);
+        let stat = |e| Error::io("stat", &path, e);
         if file.len().map_err(stat)? != u64::from(position) {
             file.set_len(position.into()).map_err(|e| Error::io("cut", &path, e))?;
         }

@@ -54,7 +54,7 @@ impl Log {
             partition = %self.shared.name, segments = sealed.len() + 1,
             "a sync failed; the unsynced segments were rewritten to new files"
         );
-        let text = "what a failed sync may have dropped is on disk in fresh files";
+        let text = "a sync failed; the unsynced segments were rewritten to new files";
         self.shared.space.events.note_of(&self.shared.name, EventKind::PartitionHealed, text);
         Ok(())
     }

@@ -214,7 +214,7 @@ pub(crate) fn read_bytes(disk: &dyn Disk, dir: &Path) -> Result<Option<(Option<F
     let mut block = vec![0; BYTES];
     let read = file.read_up_to(&mut block, 0).map_err(|e| Error::io("read", &path, e))?;
     block.truncate(read);
-    let id = file.id().map_err(|e| Error::io("look at", &path, e))?;
+    let id = file.id().map_err(|e| Error::io("stat", &path, e))?;
     Ok(Some((id, block)))
 }
 
@@ -256,12 +256,12 @@ pub(crate) fn cut_file(
     may_be_queued: bool,
 ) -> Result<FileRef> {
     let failed = |op: &'static str| move |e: io::Error| Error::io(op, path, e);
-    let stat = disk.stat(path).map_err(failed("look at"))?;
+    let stat = disk.stat(path).map_err(failed("stat"))?;
     if stat.links > 1 {
         super::fsync_recovery::replace_by_copy(disk, dir, path, position.min(stat.len))?;
     }
     let file = disk.open(path, OpenMode::ReadWrite).map_err(failed("open for writing"))?;
-    if file.len().map_err(failed("look at"))? > position {
+    if file.len().map_err(failed("stat"))? > position {
         if may_be_queued {
             detach_pages(file.as_ref(), position).map_err(failed("write"))?;
         }

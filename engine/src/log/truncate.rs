@@ -329,7 +329,7 @@ impl Log {
             return Ok(());
         }
         let (disk, path) = (self.disk.as_ref(), segment.path());
-        let stat = disk.stat(path).map_err(|e| Error::io("look at", path, e))?;
+        let stat = disk.stat(path).map_err(|e| Error::io("stat", path, e))?;
         let length = stat.len.min(cut.position.into());
         match super::fsync_recovery::replace_by_copy(disk, &self.shared.dir, path, length) {
             // The file is as it was, unless it is the directory that could not be synced.

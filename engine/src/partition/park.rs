@@ -31,7 +31,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::time::Duration;
 
-/// Who holds a log that nobody uses: its writer, and the two hands it is in while it is closed.
+/// The references to an unused log: its writer's, and the two that the close holds.
 const HOLDERS: usize = 3;
 
 /// After this time without a use a producer does not send an old batch again: clients give up after two
@@ -114,14 +114,14 @@ impl Dormant {
     }
 }
 
-/// Where the log of a partition is.
+/// Holds the log of a partition while it is open, and its offsets while it is parked.
 pub(super) struct LogCell {
     /// `None` while it is closed, and before.
     log: ArcSwapOption<LogShared>,
     state: Mutex<LogState>,
     /// Held while it is closed or opened.
     changing: Mutex<()>,
-    /// Since the last look of [`Partition::idle_for`].
+    /// The partition was used since the last call of [`Partition::idle_for`].
     used: AtomicBool,
     idle_since_ms: AtomicU64,
 }
@@ -153,7 +153,7 @@ impl LogCell {
     }
 
     pub(super) fn touch(&self) {
-        // Most find it so: a write would take the line from other cores.
+        // The flag is mostly set already, and a write would take the cache line from other cores.
         if !self.used.load(Ordering::Relaxed) {
             self.used.store(true, Ordering::Relaxed);
         }
@@ -185,7 +185,7 @@ impl LogCell {
     }
 }
 
-/// What came of a try to park a partition.
+/// The result of an attempt to park a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Parked {
     /// Its log is closed.
@@ -227,7 +227,7 @@ impl Partition {
         self.inner.place.log.load().is_some()
     }
 
-    /// Looks at the log, or at what is known of it while it is closed. Opens nothing.
+    /// Runs one closure on the log if it is open, or the other on its parked state. It never opens the log.
     pub(crate) fn peek<T>(
         &self,
         open: impl Fn(&LogShared) -> T,
@@ -246,7 +246,7 @@ impl Partition {
         }
     }
 
-    /// Looks at the leader epochs and the log end. While the log is closed they are read from their file.
+    /// Runs a closure on the leader epochs and the log end. While the log is closed they are read from their file.
     pub(super) fn with_epochs<T>(&self, visit: impl Fn(&Epochs, i64) -> T) -> T {
         let open = |log: &LogShared| Ok(visit(&log.epochs.load(), log.offsets.log_end()));
         let range = |d: &mut Dormant| {
@@ -315,7 +315,7 @@ impl Partition {
         let Some(log) = place.log.load_full() else { return Ok(Parked::Yes) };
         // Those whose answer was dropped hold it too.
         log.watchers.forget_over();
-        // In use, as it seems: others need not be kept from it to find out.
+        // It seems to be in use, so it is not worth hiding the log from others to find out.
         let is_free = Arc::strong_count(&log) <= HOLDERS && log.is_unheld();
         let awaits_cleaner = || will_be_due(&log) && self.compacts_by_itself();
         if !is_free || !self.is_as_stored(&log) || awaits_cleaner() {
@@ -332,7 +332,7 @@ impl Partition {
         let _changing = place.changing();
         self.check_open()?;
         let Some(log) = place.close() else { return Ok(Parked::Yes) };
-        // What who held it did happened before, and what is not counted here nobody has.
+        // All that the earlier holders did happens before this point, and the count includes every holder.
         fence(Ordering::SeqCst);
         let is_free = Arc::strong_count(&log) <= HOLDERS;
         fence(Ordering::SeqCst);

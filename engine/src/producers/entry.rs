@@ -12,7 +12,7 @@ const REMEMBERED: usize = 5;
 /// The epoch of a producer that is not known yet.
 const NO_EPOCH: i16 = -1;
 
-/// A batch that is remembered.
+/// The offsets and sequences of one of a producer's last batches, by which a retry is recognized.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct BatchMetadata {
     pub(crate) last_sequence: i32,
@@ -250,7 +250,7 @@ impl ProducerEntry {
         self.transaction.take()
     }
 
-    /// True if it has been silent for that long, with no transaction open.
+    /// True if it has been idle for that long, with no transaction open.
     pub(crate) fn is_expired(&self, now_ms: i64, expiration_ms: u64) -> bool {
         let age = now_ms.saturating_sub(self.heard_ms);
         self.transaction.is_none() && u64::try_from(age).is_ok_and(|age| age >= expiration_ms)

@@ -66,7 +66,7 @@ impl Producers {
             + memory::array::<(i64, ProducerEntry)>(self.tried.capacity())
     }
 
-    /// What a snapshot says, less who has been silent for too long.
+    /// What a snapshot says, without expired producers.
     pub(crate) fn load(snapshot: &[ProducerState], now_ms: i64, expiration_ms: u64) -> Producers {
         let mut known: HashMap<i64, ProducerEntry> = HashMap::new();
         for state in snapshot {
@@ -85,7 +85,7 @@ impl Producers {
         self.active(i64::MIN, u64::MAX)
     }
 
-    /// As [`Producers::states`], without those that were silent for too long.
+    /// As [`Producers::states`], without expired producers.
     pub(crate) fn active(&self, now_ms: i64, expiration_ms: u64) -> Vec<ProducerState> {
         let active = self.known.iter().filter(|(_, e)| !e.is_expired(now_ms, expiration_ms));
         let mut states: Vec<ProducerState> = active.map(|(id, entry)| entry.state(*id)).collect();
@@ -107,7 +107,7 @@ impl Producers {
         self.known.is_empty()
     }
 
-    /// Forgets who has been silent for too long.
+    /// Removes expired producers.
     pub(crate) fn remove_expired(&mut self, now_ms: i64, expiration_ms: u64) {
         self.known.retain(|_, entry| !entry.is_expired(now_ms, expiration_ms));
     }

@@ -80,7 +80,7 @@ fn cut_segment(disk: &dyn Disk, dir: &Path, cut: &CutPoint) -> Result<()> {
     let path = names::path(dir, cut.segment_base, names::LOG);
     match disk.stat(&path) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-        stat => stat.map_err(|e| Error::io("look at", &path, e))?,
+        stat => stat.map_err(|e| Error::io("stat", &path, e))?,
     };
     intent::cut_file(disk, dir, &path, cut.position.into(), false)?;
     for suffix in [names::INDEX, names::TIME_INDEX] {

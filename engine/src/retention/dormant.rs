@@ -34,7 +34,7 @@ impl DormantFacts {
     }
 }
 
-/// Looks at a partition's directory; `None` if it has no segment.
+/// Lists a partition's directory; `None` if it has no segment.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<DormantFacts>> {
     let entries = disk.list(dir).map_err(|e| Error::io("list", dir, e))?;
     let files = entries.iter().filter(|entry| entry.kind == EntryKind::File);

@@ -48,7 +48,7 @@ use crate::settings::Store;
 use std::path::Path;
 use std::sync::Arc;
 
-/// What is agreed about the records of a directory: settings, pins, and what came of them.
+/// What retention needs for a directory: the settings, the pins and its counters.
 pub(crate) struct RetentionContext {
     pub(crate) settings: Store,
     pub(crate) pins: Pins,
@@ -68,7 +68,7 @@ pub(crate) fn open_retention_context(
     disk: &Arc<dyn Disk>,
 ) -> Result<RetentionContext> {
     let cleaned = dir.join(checkpoint::CLEANER_OFFSETS);
-    // Who opens the directory tells if it does not add up.
+    // The open of the directory reports a corrupt file.
     let (cleaned, _) = checkpoint::read_sound_offsets(disk.as_ref(), &cleaned)?;
     let compacted = cleaned.into_keys().collect();
     Ok(RetentionContext {

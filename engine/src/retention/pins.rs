@@ -205,7 +205,7 @@ impl Pins {
         Ok(pin)
     }
 
-    /// Lets go. Gone from the disk first: a pin that comes back holds too much, never too little.
+    /// Releases a pin. It is removed from the disk first, so that a crash can only keep too much, never too little.
     pub(crate) fn release(&self, place: TopicIdPartition<'_>, id: PinId) -> Result<()> {
         let mut file = self.file();
         if !self.board().of(place).any(|pin| pin.id == id) {

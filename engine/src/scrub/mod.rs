@@ -44,10 +44,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use walk::Walk;
 
-/// The first round comes this long after the open at the earliest: a start has better things to do.
+/// The first round comes this long after the open at the earliest, so that it does not slow down the start.
 pub(crate) const FIRST_AFTER: Duration = Duration::from_secs(30);
 
-/// How often the place is written: what a restart checks again.
+/// How often the position is stored. A restart checks again what came after it.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How often the clock is looked at between two rounds.

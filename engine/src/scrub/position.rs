@@ -5,7 +5,7 @@
 //!                  "at " topic " " partition " " base offset "\n"      while a round is not finished
 //! ```
 //!
-//! Nothing depends on it: one that does not add up is as none, and costs a round from the start.
+//! Nothing depends on the file. A corrupt one is ignored, and the round starts from the beginning.
 
 #![forbid(unsafe_code)]
 
@@ -17,10 +17,10 @@ use std::path::Path;
 
 const SCRUB_FILE: &str = "loglane-scrub";
 
-/// Longer than any place is.
+/// More than the file can have.
 const BYTES_MAX: usize = 1024;
 
-/// A segment that is to be looked at.
+/// The next segment to check.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct ScrubPosition {
     pub(super) partition: TopicPartition,
@@ -28,7 +28,7 @@ pub(super) struct ScrubPosition {
     pub(super) offset: i64,
 }
 
-/// What is kept.
+/// The content of the file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct ScrubCheckpoint {
     /// When the last round began, Unix ms.

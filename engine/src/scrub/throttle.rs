@@ -9,8 +9,8 @@ use std::time::Duration;
 /// Bytes between two rests: as much as one read takes.
 const PIECE_BYTES: u64 = 1 << 20;
 
-/// How long it stands back while much is unsynced, and how often in a row: at the limit of what may be
-/// unsynced a check still gets on, at a crawl.
+/// How long the scrubber backs off while much is unsynced, and how often in a row. So it still makes slow progress at the limit of unsynced
+/// bytes.
 const STAND_BACK: Duration = Duration::from_millis(100);
 const STAND_BACKS_MAX: u32 = 20;
 

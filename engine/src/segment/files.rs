@@ -124,8 +124,8 @@ impl OpenFiles {
 }
 
 impl Clock {
-    /// Places of segments that are gone go, once they may be most of what is kept: each look at all of them
-    /// is paid for by as many that came since the last.
+    /// Purges the slots of deleted segments once they may be the majority. So the cost of a purge is spread over the slots that were added
+    /// since the last one.
     fn forget_gone(&mut self) {
         if self.slots.len() >= self.forget_at.max(SLOTS_KEPT) {
             self.slots.retain(|slot| slot.strong_count() > 0);
@@ -181,7 +181,7 @@ impl FileSlot {
         Ok(file)
     }
 
-    /// Has small reads of a file look into memory, if nobody else may cut it.
+    /// Lets small reads of a file use a mapping, if no other process may truncate it.
     fn enable_mmap_reads(&self, file: &FileRef, open_files: &OpenFiles) {
         if open_files.windows.is_some() && open_files.disk.offers_looks() {
             file.look_by(self.inner.mmap_reads.get_or_init(Arc::default));

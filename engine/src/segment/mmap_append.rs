@@ -28,11 +28,11 @@ const SMALL_WRITES: u32 = if cfg!(test) { 2 } else { 4 };
 const REFUSED_WRITES: u32 = 10_000;
 /// A window that was not written to for so long is prepared again before it is: writeback may have come.
 const AGE: Duration = Duration::from_millis(100);
-/// Without windows the thread only waits for orders.
+/// Without windows the thread only waits for requests.
 const SLEEP: Duration = Duration::from_secs(3600);
 /// A segment has no byte past this.
 const SEGMENT_BYTES_MAX: u64 = 1 << 31;
-/// Orders that wait for the thread; a log whose order finds no room tries again.
+/// The most requests that wait for the thread. A log whose request does not fit tries again.
 const ORDERS_MAX: usize = 4096;
 
 /// Makes windows for the logs of an engine.

@@ -268,7 +268,7 @@ impl Segment {
         self.file.pin(file, open_files);
     }
 
-    /// To be called before the file is cut, or another takes its place: who reads it from memory is done then.
+    /// To be called before the file is cut, or another takes its place: it waits for the reads through its mapping.
     pub(crate) fn stop_mmap_reads(&self) {
         self.file.stop_mmap_reads();
     }

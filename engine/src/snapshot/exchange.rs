@@ -118,7 +118,7 @@ impl Requester {
     /// False if the writer has closed the directory, or has died.
     pub(crate) fn has_writer(&self) -> Result<bool> {
         let is_locked = fd_of(&self.file).and_then(|fd| is_range_locked(fd, WRITER));
-        is_locked.map_err(|e| Error::io("look at the locks of", &self.path, e))
+        is_locked.map_err(|e| Error::io("query the locks of", &self.path, e))
     }
 
     /// The snapshot, if it is there by now.

@@ -102,7 +102,7 @@ impl DirState {
             hosted,
             partitions,
             replay,
-            // One that does not add up is told by `inspect::verify_text_file`; records do not depend on it.
+            // A corrupt one is reported by `inspect::verify_text_file`; records do not depend on it.
             offsets: StoredOffsets::read(disk, dir)?,
             session,
             checkpoint_files,
@@ -126,7 +126,7 @@ impl DirState {
         Ok(SessionFiles::read(disk, dir)? == self.session)
     }
 
-    /// True if no truncation of a partition came between the journals and this look at it.
+    /// True if no truncation of a partition came between the journals and this snapshot of it.
     pub(super) fn agrees_with(&self, name: &TopicPartition, cut: &CutMark) -> bool {
         self.cuts.get(name).is_none_or(|before| before == cut)
     }
@@ -156,7 +156,7 @@ impl CutMark {
             ErrorKind::NotFound => {
                 Error::NotFound { what: format!("partition directory {}", dir.display()) }
             }
-            _ => Error::io("look at", dir, e),
+            _ => Error::io("stat", dir, e),
         })?;
         let (file, content) = intent::read_bytes(disk, dir)?.unzip();
         Ok(CutMark { dir: id, file, content: content.unwrap_or_default() })

@@ -20,7 +20,7 @@ pub(super) struct Follow {
     bytes: u32,
     /// False if the segment has bytes here that its file on disk lacks: then the file cannot be followed.
     is_on_disk: bool,
-    /// The file had more bytes than this at the last look, and no whole batch in them.
+    /// The file had more bytes than this at the last poll, and no whole batch in them.
     stuck_at: Option<u32>,
 }
 
@@ -28,7 +28,7 @@ impl Follow {
     pub(super) fn new(active: ActiveSegment, overlay: &Overlay) -> Result<Follow> {
         let ActiveSegment { segment, index, bytes, .. } = active;
         let path = segment.path();
-        let is_on_disk = overlay.follow(path).map_err(|e| Error::io("look at", path, e))?;
+        let is_on_disk = overlay.follow(path).map_err(|e| Error::io("stat", path, e))?;
         if is_on_disk {
             // It may end where its last batch was not whole yet.
             segment.close_file();
@@ -58,7 +58,7 @@ impl Follow {
     fn take_in(&mut self, shared: &LogShared) -> Result<bool> {
         let file = self.segment.file(&shared.open_files)?;
         let path = self.segment.path();
-        let len = file.len().map_err(|e| Error::io("look at", path, e))?;
+        let len = file.len().map_err(|e| Error::io("stat", path, e))?;
         let from = u64::from(self.bytes);
         if len < from {
             return Ok(false);
@@ -80,8 +80,7 @@ impl Follow {
         };
         self.segment.set_max_timestamp(self.index.max_timestamp());
         self.segment.publish_tail(Tail { end_offset: self.next_offset, bytes: self.bytes });
-        // A write under way is whole at one of the next looks. A failed one was cut back, and others may
-        // stand in its place by now.
+        // A write under way is whole at one of the next polls. A failed one was cut back, and others may stand in its place by now.
         let stuck_at = Some(self.bytes).filter(|_| !is_whole);
         let is_stuck = stuck_at.is_some() && self.stuck_at == stuck_at;
         self.stuck_at = stuck_at;
@@ -90,7 +89,7 @@ impl Follow {
 }
 
 impl LogSnapshot {
-    /// Takes in what was written since the look. False if another look has to be taken.
+    /// Adds what was written since the snapshot. Returns false if a new snapshot is needed.
     ///
     /// # Errors
     /// [`Error::NotFound`] if the partition is gone; [`Error::Io`].
@@ -135,12 +134,12 @@ impl LogSnapshot {
             }
         }
         let path = follow.segment.path();
-        if source.disk.file_id(path).map_err(|e| Error::io("look at", path, e))?
+        if source.disk.file_id(path).map_err(|e| Error::io("stat", path, e))?
             != follow
                 .segment
                 .file(&shared.open_files)?
                 .id()
-                .map_err(|e| Error::io("look at", path, e))?
+                .map_err(|e| Error::io("stat", path, e))?
         {
             // After a failed sync a log goes on in another file.
             return Ok(false);
@@ -177,7 +176,7 @@ fn is_being_replaced(shared: &LogShared, source: &Source, base: i64) -> Result<b
         match source.disk.file_id(&path) {
             Ok(_) => return Ok(true),
             Err(e) if e.kind() == ErrorKind::NotFound => {}
-            Err(e) => return Err(Error::io("look at", path, e)),
+            Err(e) => return Err(Error::io("stat", path, e)),
         }
     }
     Ok(false)

@@ -92,7 +92,7 @@ impl Overlay {
                 Ok(found) if found == *id => {}
                 Ok(_) => return Ok(false),
                 Err(e) if e.kind() == ErrorKind::NotFound => return Ok(false),
-                Err(e) => return Err(Error::io("look at", self.dir.join(name), e)),
+                Err(e) => return Err(Error::io("stat", self.dir.join(name), e)),
             }
         }
         Ok(true)

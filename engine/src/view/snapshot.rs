@@ -1,7 +1,7 @@
 //! A snapshot of a partition: its log as recovery would find it if the writer stopped now.
 //!
-//! A look takes time, and the writer does not wait for it. What a look depends on is therefore read before
-//! and after it, and if it differs the look counts for nothing and another one follows:
+//! Taking a snapshot takes time, and the writer does not wait for it. So all that a snapshot depends on is read before and after it, and if
+//! it differs the snapshot is taken again:
 //!
 //! | what a writer does | how a look finds out |
 //! |---|---|
@@ -38,9 +38,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Looks at a partition that changes all the time; later ones wait longer.
+/// The most attempts at a partition that changes all the time. Later ones back off longer.
 const ATTEMPTS_MAX: u32 = 400;
-/// So many looks come without a pause.
+/// So many attempts come without a backoff.
 const ATTEMPTS_WITHOUT_BACKOFF: u32 = 8;
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
@@ -81,10 +81,10 @@ impl RetentionCache {
     }
 }
 
-/// A file that does not add up, and why.
+/// A corrupt file, and what is wrong with it.
 type Fault = (PathBuf, String);
 
-/// What a look has found.
+/// The log of a partition as a view sees it.
 pub(crate) struct LogSnapshot {
     pub(crate) shared: Arc<LogShared>,
     pub(super) report: RecoveryReport,
@@ -162,7 +162,7 @@ impl Source {
         self.dir_state.lock()
     }
 
-    /// Looks at a partition until nothing has come between. Of what is past `end_max` nothing is shown.
+    /// Takes a snapshot of a partition, and retries until no change has interfered. It shows nothing past `end_max`.
     ///
     /// # Errors
     /// [`Error::NotFound`] if it is gone; [`Error::Timeout`] if it never holds still; [`Error::Format`],
@@ -222,7 +222,7 @@ impl Source {
             }));
         }
         Err(Error::Timeout {
-            what: "a look at a partition that another process changes all the time",
+            what: "a snapshot of a partition that another process changes all the time",
         })
     }
 
@@ -277,8 +277,8 @@ impl Source {
         Ok((shared, report, follow, overlay))
     }
 
-    /// The id of a partition's topic. If the file that has it does not add up, the id is found again in the stored
-    /// settings or the journals, and the overlay gets a sound file; the second value then says what was wrong.
+    /// The id of a partition's topic. If the file that has it is corrupt, the id is found again in the stored settings or the journals, and
+    /// the overlay gets a sound file; the second value then says what was wrong.
     fn topic_id(
         &self,
         dir_state: &DirState,
