@@ -10,7 +10,7 @@ use crate::internal;
 use crate::jobs::Jobs;
 use crate::security::Security;
 use crate::shares::Shares;
-use crate::topics::Topic;
+use crate::topics::{LocalTopics, Topic};
 use crate::transactions::Transactions;
 use loglane::SettingsChange;
 use loglane_protocol::ResponseError as Code;
@@ -68,12 +68,15 @@ impl Broker {
             internal::SHARE_GROUPS => return self.shares.persister.make_topic(),
             _ => {}
         }
-        match self.topics.create(name, self.options.partitions, &SettingsChange::new()) {
+        let create = |local: &LocalTopics| {
+            local.create(name, self.options.partitions, &SettingsChange::new())
+        };
+        match self.local().and_then(create) {
             // Another client has made it at the same moment.
-            Err(loglane::Error::AlreadyExists { .. }) => {
+            Ok(_) | Err(loglane::Error::AlreadyExists { .. }) => {
                 self.topics.by_name(name).ok_or(Code::LeaderNotAvailable)
             }
-            made => made.map_err(|error| code_of(&error)),
+            Err(error) => Err(code_of(&error)),
         }
     }
 }

@@ -4,12 +4,13 @@
 
 use crate::Options;
 use crate::clock::Now;
-use crate::cluster::Member;
+use crate::cluster::{Image, Member, Replica, Replicas};
 use crate::configs::OfGroups;
 use crate::jobs::Jobs;
 use crate::leader::Leader;
 use crate::pool::Pool;
-use crate::topics::{Topic, TopicKey, Topics};
+use crate::security::{Access, Operation};
+use crate::topics::{LocalTopics, Topic, TopicKey, Topics};
 use loglane::Engine;
 use loglane::io::Clock;
 use loglane_protocol::ResponseError as Code;
@@ -18,7 +19,11 @@ use std::sync::Arc;
 pub(crate) struct Context {
     pub(crate) options: Options,
     pub(crate) engine: Arc<Engine>,
-    pub(crate) topics: Arc<Topics>,
+    pub(crate) topics: Topics,
+    /// The partitions that this broker has.
+    pub(crate) replicas: Arc<Replicas>,
+    /// Changes the topics of a single broker.
+    pub(crate) local: Option<LocalTopics>,
     /// The Apache Kafka cluster that the broker belongs to; `None` if it is a cluster of its own.
     pub(crate) member: Option<Arc<Member>>,
     /// The settings of single groups.
@@ -41,23 +46,41 @@ impl Context {
         number: i32,
         then: impl FnOnce(Result<Leader, Code>) + Send + 'static,
     ) {
-        match self.elected(topic, number) {
-            Some(elected) => then(elected),
-            None => self
-                .topics
-                .with_partition(topic, number, |log| then(log.cloned().map(Leader::Alone))),
-        }
+        self.replicas.with_open(topic, number, |replica| then(replica.and_then(Leader::of)));
     }
 
-    /// Whether the controllers have elected this broker for a partition. `None` if the broker is no member of a cluster.
+    /// The replica of a partition, if a client may do `operation` with its topic. An event loop calls this only for a log that is open.
+    pub(crate) fn replica_for(
+        &self,
+        access: &Access,
+        operation: Operation,
+        topic: &str,
+        number: i32,
+    ) -> Result<Arc<Replica>, Code> {
+        let topic = self.topics.find_allowed(access, operation, TopicKey::Name(topic))?;
+        self.replicas.find(&topic, number)
+    }
+
+    /// Whether the controllers have elected this broker for a partition. `None` if it leads all partitions without elections.
     pub(crate) fn elected(&self, topic: &Topic, number: i32) -> Option<Result<Leader, Code>> {
-        let replicas = &self.member.as_ref()?.replicas;
-        Some(replicas.led(TopicKey::Id(topic.id), number, -1).and_then(Leader::of))
+        (!self.replicas.are_sole()).then(|| self.replicas.find(topic, number).and_then(Leader::of))
+    }
+
+    /// The latest metadata. Whoever answers a request loads it once, so that the answer is of one moment.
+    pub(crate) fn image(&self) -> Arc<Image> {
+        self.topics.0.load()
+    }
+
+    /// The topics of a single broker, for a change.
+    pub(crate) fn local(&self) -> loglane::Result<&LocalTopics> {
+        self.local
+            .as_ref()
+            .ok_or(loglane::Error::NotFound { what: "a local controller".to_owned() })
     }
 
     /// A number that rises whenever a topic changes, or the leader of a partition.
     pub(crate) fn version(&self) -> u64 {
-        self.topics.version() + self.member.as_ref().map_or(0, |member| member.replicas.version())
+        self.topics.version() + self.replicas.version()
     }
 
     pub(crate) fn now(&self) -> Now {

@@ -1,4 +1,5 @@
-//! The one place that decides when appended records are committed: only then clients get an acknowledgement, and consumers see them.
+//! A replica in the epoch in which this broker leads it. Only when appended records are committed do clients get an acknowledgement, and
+//! consumers see them.
 //!
 //! | broker | a record is committed when |
 //! |---|---|
@@ -23,11 +24,9 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A partition to which this broker appends.
 #[derive(Clone)]
-pub(crate) enum Leader {
-    /// The partition has no other replica.
-    Alone(Partition),
-    /// The controllers have elected this broker, for this epoch.
-    Elected(Arc<Replica>, LeaderEpoch),
+pub(crate) struct Leader {
+    pub(crate) replica: Arc<Replica>,
+    epoch: LeaderEpoch,
 }
 
 /// Why an append is not committed.
@@ -52,38 +51,30 @@ impl Uncommitted {
 impl Leader {
     /// The replica in its present epoch, if this broker leads it.
     pub(crate) fn of(replica: Arc<Replica>) -> Result<Leader, Code> {
-        let epoch = LeaderEpoch(replica.leads(-1)?);
-        Ok(Leader::Elected(replica, epoch))
+        Leader::for_append(replica, false)
+    }
+
+    /// The same as [`Leader::of`], for a producer. If it wants the whole ISR to have its records, the ISR has to be large enough.
+    pub(crate) fn for_append(replica: Arc<Replica>, wants_all: bool) -> Result<Leader, Code> {
+        Ok(Leader { epoch: replica.may_append(wants_all)?, replica })
     }
 
     pub(crate) fn log(&self) -> &Partition {
-        match self {
-            Leader::Alone(log) => log,
-            Leader::Elected(replica, _) => &replica.log,
-        }
+        &self.replica.log
     }
 
     pub(crate) fn epoch(&self) -> i32 {
-        match self {
-            Leader::Alone(log) => log.leader_epoch().map_or(0, |epoch| epoch.0),
-            Leader::Elected(_, epoch) => epoch.0,
-        }
+        self.epoch.0
     }
 
     /// False after the next election, also if it has elected this broker again.
     pub(crate) fn is_current(&self) -> bool {
-        match self {
-            Leader::Alone(_) => true,
-            Leader::Elected(replica, epoch) => replica.leads(epoch.0).is_ok(),
-        }
+        self.replica.leads(self.epoch.0).is_ok()
     }
 
-    /// How records are appended. The log refuses them after the next election.
+    /// How records are appended. The log refuses them after the next election. A sole replica has none, and leaves the epoch to its log.
     pub(crate) fn options(&self) -> AppendOptions {
-        let leader_epoch = match self {
-            Leader::Alone(_) => None,
-            Leader::Elected(_, epoch) => Some(*epoch),
-        };
+        let leader_epoch = (!self.replica.is_sole()).then_some(self.epoch);
         AppendOptions { durability: Durability::Durable, leader_epoch }
     }
 
@@ -95,15 +86,7 @@ impl Leader {
         until: Option<Instant>,
         then: impl FnOnce(Result<(), Code>) + Send + 'static,
     ) {
-        match self {
-            Leader::Alone(log) => {
-                log.set_high_watermark(end);
-                then(Ok(()));
-            }
-            Leader::Elected(replica, epoch) => {
-                replica.when_committed(*epoch, end.0, until, Box::new(then));
-            }
-        }
+        self.replica.when_committed(self.epoch, end.0, until, then);
     }
 
     /// Does the same as [`Leader::commit_until`], for records of the broker itself.
@@ -117,9 +100,7 @@ impl Leader {
         start: impl FnOnce(&Partition, AppendOptions) -> loglane::Result<Pending<AppendInfo>>,
         then: impl FnOnce(Result<Offset, Uncommitted>) + Send + 'static,
     ) {
-        if let Leader::Elected(replica, _) = self
-            && let Err(code) = replica.may_append(true)
-        {
+        if let Err(code) = self.replica.may_append(true) {
             return then(Err(Uncommitted::Cluster(code)));
         }
         let then = |written: loglane::Result<AppendInfo>| {
@@ -152,11 +133,9 @@ impl Leader {
         marker: &TransactionMarker,
         then: impl FnOnce(Result<Offset, Uncommitted>) + Send + 'static,
     ) {
-        let start = |log: &Partition, options| match self {
-            Leader::Alone(_) => log.start_append_marker(marker, options),
-            Leader::Elected(replica, _) => replica.end_transaction(marker.producer_id, |log| {
-                log.start_append_marker(marker, options)
-            }),
+        let start = |log: &Partition, options| {
+            let append = || log.start_append_marker(marker, options);
+            self.replica.guards.end_transaction(marker.producer_id, append)
         };
         self.append(start, then);
     }

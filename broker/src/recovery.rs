@@ -107,7 +107,7 @@ impl Recovery {
 /// Moves the high watermark of a recovered partition to its end, if all of it is on disk. Retention deletes nothing above it, also
 /// if no client asks for the partition. False if the disk does not have all of it yet: the engine's next checkpoint syncs it.
 fn is_shown(broker: &Broker, name: &TopicPartition) -> bool {
-    if broker.member.is_some() {
+    if !broker.replicas.are_sole() {
         // The leader of a replica decides what consumers may see.
         return true;
     }

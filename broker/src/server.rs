@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use crate::broker::Broker;
-use crate::cluster::Member;
+use crate::cluster::{Member, Replicas};
 use crate::configs::{self, Defaults, OfGroups, Start};
 use crate::context::Context;
 use crate::endpoint::{Endpoint, bind};
@@ -21,7 +21,7 @@ use crate::shares::Shares;
 use crate::sync::Mutex;
 use crate::threads::Threads;
 use crate::tools::directory::{self, Answering};
-use crate::topics::Topics;
+use crate::topics::{LocalTopics, Topics};
 use crate::transactions::Transactions;
 use crate::{Options, certificates, coordinator, identity, recovery};
 use loglane::io::{Clock, SystemClock};
@@ -109,14 +109,20 @@ impl Server {
                 tell_of_changes(policies);
             }
         };
-        let member = Member::join(&options, &engines, &endpoints, &threads, told)?.map(Arc::new);
         let disk = Arc::new(Pool::new(&threads));
-        let topics = match defaults {
-            None => Topics::of_cluster(&engine, &disk),
-            Some(defaults) => Topics::new(&engine, &disk, defaults)?,
+        let member = Member::join(&options, &engines, &endpoints, (&threads, &disk), told)?;
+        let member = member.map(Arc::new);
+        let image = member.as_ref().map_or_else(Arc::default, |member| Arc::clone(&member.image));
+        let replicas = match &member {
+            Some(member) => Arc::clone(&member.replicas),
+            None => Replicas::sole(&engine, options.node_id, &image, &disk),
         };
-        let topics = Arc::new(topics);
-        coordinator::complete_settings(&engine, &topics);
+        let open = |all| LocalTopics::open(&engine, options.node_id.into(), &image, &replicas, all);
+        let local = defaults.map(open).transpose()?;
+        let topics = Topics(image);
+        if local.is_some() {
+            coordinator::complete_settings(&engine, &topics);
+        }
         let job = |name| Jobs::new(&threads, name);
         let (jobs, timers) = (job("loglane-jobs")?, Arc::new(job("loglane-timers")?));
         let admin = job("loglane-admin")?;
@@ -126,6 +132,8 @@ impl Server {
             options,
             engine,
             topics,
+            replicas,
+            local,
             member,
             group_settings,
             clock,
@@ -181,7 +189,7 @@ impl Server {
         }
         if let Some(member) = &server.broker.member {
             let broker = Arc::clone(&server.broker);
-            member.serve(&server.broker.topics, move |deleted| broker.follow_cluster(deleted))?;
+            member.serve(move |deleted| broker.follow_cluster(deleted))?;
         }
         shared.quotas.open();
         Ok(server)
@@ -241,17 +249,15 @@ impl Server {
         }
         self.broker.security.logins.end();
         self.broker.disk.end();
-        self.broker.topics.stop_opening();
+        self.broker.replicas.stop_opening();
         self.broker.groups.stop();
         self.broker.transactions.stop();
         self.broker.shares.persister.stop();
         self.broker.jobs.end();
         self.broker.admin.end();
         self.broker.timers.end();
-        let more = self.broker.member.iter().flat_map(|member| member.replicas.dirs.iter().skip(1));
-        let closed = more
-            .map(|dir| dir.engine.shut_down())
-            .fold(self.broker.engine.shut_down(), Result::and);
+        let dirs = self.broker.replicas.dirs.iter();
+        let closed = dirs.map(|dir| dir.engine.shut_down()).fold(Ok(()), Result::and);
         match self.loops.fault() {
             Some(why) => Err(Error::Fault(why.to_owned())),
             None => Ok(closed?),

@@ -123,8 +123,12 @@ pub(super) fn settings_of(
         TOPIC => {
             super::topics::check_name(name)?;
             match broker.topics.by_name(name) {
-                Some(_) => configs::of_topic(&broker.engine, &broker.topics.defaults(), name)
-                    .map_err(described),
+                Some(_) => configs::of_topic(
+                    &broker.engine,
+                    &broker.local().map_err(described)?.defaults(),
+                    name,
+                )
+                .map_err(described),
                 None => Err((Code::UnknownTopicOrPartition, None)),
             }
         }
@@ -268,12 +272,13 @@ fn alter_topic(
         let others = stored.keys().filter(|name| !names.contains(*name));
         changes.extend(others.map(|name| (*name, Change::Delete)));
     }
-    let (change, _) = configs::change(&broker.topics.defaults(), &stored, changes)?;
+    let (change, _) =
+        configs::change(&broker.local().map_err(described)?.defaults(), &stored, changes)?;
     if validate_only {
         return Ok(());
     }
     let change = configs::resume(engine, topic, change, |name| names.contains(name));
-    change.and_then(|change| broker.topics.configure(topic, &change)).map_err(described)
+    change.and_then(|change| broker.local()?.configure(topic, &change)).map_err(described)
 }
 
 /// Defaults of topics change at once. Other dynamic settings come from Kafka, and can only be deleted, which holds from the next start on.
@@ -305,7 +310,7 @@ fn alter_broker(
         _ => remembered.of_all_brokers = values,
     }
     remembered.write(&options.dir).map_err(not_stored)?;
-    broker.topics.change_defaults(remembered.changed()).map_err(described)
+    broker.local().map_err(described)?.change_defaults(remembered.changed()).map_err(described)
 }
 
 fn not_stored(error: std::io::Error) -> Refused {

@@ -4,33 +4,35 @@
 
 use super::Api;
 use crate::broker::Broker;
+use crate::cluster::Replica;
 use crate::error::code_of;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
-use crate::topics::TopicKey;
-use loglane::{Isolation, ListedOffset, OffsetQuery, Partition};
+use loglane::{Isolation, ListedOffset, OffsetQuery};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use loglane_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
-use loglane_protocol::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse, TopicName};
+use loglane_protocol::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse};
 use std::sync::Arc;
 
 /// The version from which on offsets come with the epochs of their leaders. Earlier ones cannot be written with them.
 const HAS_EPOCHS: i16 = 4;
+/// What ListOffsets has in place of a time for the end of a log.
+const LATEST: i64 = -1;
+/// Earlier versions of ListOffsets do not know that an offset is not there yet.
+const KNOWS_LATER: i16 = 5;
 
 pub(super) const APIS: &[Api] =
     &[Api::new::<ListOffsetsRequest>(ApiKey::ListOffsets, |broker, request, answer| {
         let access = request.access(broker);
         let request = request.read::<ListOffsetsRequest>()?;
-        let mut closed = Vec::new();
-        for topic in &request.topics {
-            let numbers = topic.partitions.iter().map(|asked| asked.partition_index);
-            broker.topics.add_closed(&topic.name, numbers, &mut closed);
-        }
+        let closed = broker.replicas.closed(request.topics.iter().map(|topic| {
+            (topic.name.as_str(), topic.partitions.iter().map(|asked| asked.partition_index))
+        }));
         let (on, reads) = (Arc::clone(broker), reads(&request));
-        broker.topics.when_open(closed, move || match reads {
+        broker.replicas.when_open(closed, move || match reads {
             true => {
                 Arc::clone(&on).disk.run(move || send(&on, &access, request, answer));
             }
@@ -40,7 +42,7 @@ pub(super) const APIS: &[Api] =
     })];
 
 /// Whether indexes and records have to be read: for offsets by time.
-pub(super) fn reads(request: &ListOffsetsRequest) -> bool {
+fn reads(request: &ListOffsetsRequest) -> bool {
     let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
     asked.any(|asked| {
         let query = OffsetQuery::from_kafka(asked.timestamp);
@@ -49,46 +51,26 @@ pub(super) fn reads(request: &ListOffsetsRequest) -> bool {
 }
 
 fn send(broker: &Broker, access: &Access, request: ListOffsetsRequest, answer: Responder) {
-    let isolation = isolation(&request);
-    let response = list(request, answer.version(), |topic| {
-        let found = broker.topics.find_allowed(access, Operation::Describe, TopicKey::Name(topic));
-        move |asked| {
-            let topic = found.as_ref().map_err(|code| *code)?;
-            look(&broker.topics.partition(topic, asked.partition_index)?, asked, isolation)
-        }
-    });
-    answer.send(&response);
-}
-
-pub(super) fn isolation(request: &ListOffsetsRequest) -> Isolation {
-    match request.isolation_level {
+    let isolation = match request.isolation_level {
         0 => Isolation::HighWatermark,
         _ => Isolation::ReadCommitted,
-    }
-}
-
-pub(super) fn look(
-    partition: &Partition,
-    asked: &ListOffsetsPartition,
-    isolation: Isolation,
-) -> Result<Option<ListedOffset>, Code> {
-    let query = OffsetQuery::from_kafka(asked.timestamp).ok_or(Code::UnsupportedVersion)?;
-    partition.list_offset(query, isolation).map_err(|error| code_of(&error))
-}
-
-/// The response, for which `of` finds a topic and looks into its partitions.
-pub(super) fn list<F>(
-    request: ListOffsetsRequest,
-    version: i16,
-    of: impl Fn(&TopicName) -> F,
-) -> ListOffsetsResponse
-where
-    F: Fn(&ListOffsetsPartition) -> Result<Option<ListedOffset>, Code>,
-{
+    };
+    let (version, is_follower) = (answer.version(), request.replica_id.0 >= 0);
+    let find = |topic: &str, asked: &ListOffsetsPartition| {
+        let replica =
+            broker.replica_for(access, Operation::Describe, topic, asked.partition_index)?;
+        replica.leads(asked.current_leader_epoch)?;
+        if is_follower && asked.timestamp == LATEST && !replica.is_sole() {
+            return Ok(Some(end_of(&replica)));
+        }
+        find_committed(&replica, asked, isolation).map_err(|code| match code {
+            Code::OffsetNotAvailable if version < KNOWS_LATER => Code::LeaderNotAvailable,
+            code => code,
+        })
+    };
     let topics = request.topics.into_iter().map(|topic| {
-        let look = of(&topic.name);
         let partitions = topic.partitions.iter().map(|asked| {
-            let mut response = response(asked, look(asked));
+            let mut response = response(asked, find(&topic.name, asked));
             if version < HAS_EPOCHS {
                 response.leader_epoch = -1;
             }
@@ -97,7 +79,33 @@ where
         let partitions = partitions.collect();
         ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions)
     });
-    ListOffsetsResponse::default().with_topics(topics.collect())
+    answer.send(&ListOffsetsResponse::default().with_topics(topics.collect()));
+}
+
+/// The end of the log, with records that are not committed.
+fn end_of(replica: &Replica) -> ListedOffset {
+    let (offset, leader_epoch) = (replica.log.log_end_offset(), replica.log.leader_epoch());
+    ListedOffset { offset, timestamp: None, leader_epoch }
+}
+
+/// Answers a consumer. A new leader does not know at once which records of its predecessor are committed: until it does, it must not name an
+/// end that lies before what consumers have read already.
+fn find_committed(
+    replica: &Replica,
+    asked: &ListOffsetsPartition,
+    isolation: Isolation,
+) -> Result<Option<ListedOffset>, Code> {
+    let log = &replica.log;
+    let is_behind =
+        log.leader_epochs().last().is_some_and(|(_, start)| *start > log.high_watermark());
+    if is_behind && asked.timestamp == LATEST {
+        return Err(Code::OffsetNotAvailable);
+    }
+    let query = OffsetQuery::from_kafka(asked.timestamp).ok_or(Code::UnsupportedVersion)?;
+    match log.list_offset(query, isolation).map_err(|error| code_of(&error))? {
+        None if is_behind => Err(Code::OffsetNotAvailable),
+        found => Ok(found),
+    }
 }
 
 fn response(

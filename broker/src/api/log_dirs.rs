@@ -1,12 +1,12 @@
-//! The data directory: how much room partitions take there, how much is left, and that nothing moves elsewhere.
+//! DescribeLogDirs and AlterReplicaLogDirs: how much room replicas take in the data directories, how much is left, and that none moves.
 
 #![forbid(unsafe_code)]
 
 use super::Api;
 use crate::broker::Broker;
-use crate::cluster::Member;
+use crate::cluster::Dir;
 use crate::security::Operation;
-use crate::topics::{Topic, TopicKey};
+use crate::topics::Topic;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::alter_replica_log_dirs_response::{
@@ -19,7 +19,6 @@ use loglane_protocol::messages::{
     AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, ApiKey, DescribeLogDirsRequest,
     DescribeLogDirsResponse,
 };
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -50,25 +49,50 @@ fn told(dir: &Path) -> PathBuf {
 }
 
 fn describe(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    let result = described(&broker.options.dir, |dir| match request.topics {
-        None => broker.topics.all().iter().map(|t| sizes(dir, t, 0..t.count())).collect(),
-        Some(asked) => {
-            let asked = asked.into_iter().filter_map(|asked| {
-                let topic = broker.topics.find(TopicKey::Name(&asked.topic)).ok()?;
-                let numbers = asked.partitions.into_iter();
-                let known = numbers.filter(|number| topic.has(*number));
-                Some(sizes(dir, &topic, known))
-            });
-            asked.filter(|topic| !topic.partitions.is_empty()).collect()
-        }
+    let results = broker.replicas.dirs.iter().map(|dir| {
+        described(dir.engine.dir(), || topics_in(broker, dir, &request))
+            .with_is_cordoned(dir.is_cordoned)
     });
-    DescribeLogDirsResponse::default().with_results(vec![result])
+    DescribeLogDirsResponse::default().with_results(results.collect())
+}
+
+/// The replicas that a directory has of the topics that are asked for, and how large they are.
+fn topics_in(
+    broker: &Broker,
+    dir: &Dir,
+    request: &DescribeLogDirsRequest,
+) -> Vec<DescribeLogDirsTopic> {
+    let sizes = |topic: &Topic, numbers: &mut dyn Iterator<Item = i32>| {
+        let hosted = broker.replicas.of(topic);
+        let here =
+            numbers.filter(|number| hosted.dir_of(*number).is_some_and(|has| has.id == dir.id));
+        let partitions = here.map(|number| {
+            DescribeLogDirsPartition::default()
+                .with_partition_index(number)
+                .with_partition_size(i64::try_from(hosted.size_of(number)).unwrap_or(i64::MAX))
+        });
+        let partitions = partitions.collect();
+        let topic = DescribeLogDirsTopic::default().with_name(topic.name.clone());
+        Some(topic.with_partitions(partitions)).filter(|topic| !topic.partitions.is_empty())
+    };
+    let image = broker.image();
+    match &request.topics {
+        None => {
+            image.topics.all().filter_map(|topic| sizes(topic, &mut (0..topic.count()))).collect()
+        }
+        Some(asked) => {
+            let asked = asked.iter().filter_map(|asked| {
+                sizes(image.topics.by_name(&asked.topic)?, &mut asked.partitions.iter().copied())
+            });
+            asked.collect()
+        }
+    }
 }
 
 /// A directory, with what `topics` says of its partitions.
-pub(super) fn described(
+fn described(
     dir: &Path,
-    topics: impl FnOnce(&Path) -> Vec<DescribeLogDirsTopic>,
+    topics: impl FnOnce() -> Vec<DescribeLogDirsTopic>,
 ) -> DescribeLogDirsResult {
     let dir = told(dir);
     let result = DescribeLogDirsResult::default()
@@ -78,7 +102,7 @@ pub(super) fn described(
             let bytes = |blocks: u64| i64::try_from(blocks.saturating_mul(stat.f_frsize));
             let (total, usable) = (bytes(stat.f_blocks), bytes(stat.f_bavail));
             result
-                .with_topics(topics(&dir))
+                .with_topics(topics())
                 .with_total_bytes(total.unwrap_or(i64::MAX))
                 .with_usable_bytes(usable.unwrap_or(i64::MAX))
         }
@@ -95,23 +119,16 @@ fn place(
     allowed: Result<(), Code>,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    let here = told(&broker.options.dir).display().to_string();
+    let dirs: Vec<_> =
+        broker.replicas.dirs.iter().map(|dir| (told(dir.engine.dir()), dir.id)).collect();
     let one = |dir: &str, topic: &str, number: i32| {
         allowed?;
-        if let Some(Member { replicas, .. }) = broker.member.as_deref() {
-            let wanted =
-                replicas.dirs.iter().find(|known| told(known.engine.dir()) == Path::new(dir));
-            let wanted = wanted.ok_or(Code::LogDirNotFound)?;
-            let replica =
-                broker.topics.by_name(topic).and_then(|topic| replicas.get(&topic.id, number));
-            let is_there = replica.ok_or(Code::ReplicaNotAvailable)?.dir.id == wanted.id;
-            return is_there.then_some(()).ok_or(Code::UnsupportedVersion);
-        }
-        if dir != here {
-            return Err(Code::LogDirNotFound);
-        }
-        let found = broker.topics.find(TopicKey::Name(topic)).is_ok_and(|topic| topic.has(number));
-        found.then_some(()).ok_or(Code::ReplicaNotAvailable)
+        let wanted = dirs.iter().find(|(path, _)| path == Path::new(dir));
+        let (_, wanted) = wanted.ok_or(Code::LogDirNotFound)?;
+        let topic = broker.topics.by_name(topic);
+        let now = topic.and_then(|topic| Some(broker.replicas.of(&topic).dir_of(number)?.id));
+        let is_there = now.ok_or(Code::ReplicaNotAvailable)? == *wanted;
+        is_there.then_some(()).ok_or(Code::UnsupportedVersion)
     };
     let topics = request.dirs.into_iter().flat_map(|dir| {
         let path = dir.path;
@@ -130,35 +147,4 @@ fn place(
             .with_partitions(partitions)
     });
     AlterReplicaLogDirsResponse::default().with_results(results.collect())
-}
-
-fn sizes(dir: &Path, topic: &Topic, numbers: impl Iterator<Item = i32>) -> DescribeLogDirsTopic {
-    let partitions = numbers.map(|number| {
-        let size = match topic.opened(number) {
-            Some(partition) => partition.stat().bytes,
-            None => size_of_unused(dir, topic, number),
-        };
-        DescribeLogDirsPartition::default()
-            .with_partition_index(number)
-            .with_partition_size(i64::try_from(size).unwrap_or(i64::MAX))
-    });
-    let partitions = partitions.collect();
-    DescribeLogDirsTopic::default().with_name(topic.name.clone()).with_partitions(partitions)
-}
-
-/// The size of a partition that nobody has used yet: it is not opened for this.
-pub(crate) fn size_of_unused(dir: &Path, topic: &Topic, number: i32) -> u64 {
-    let name = format!("{}-{number}", topic.name.as_str());
-    size_of_logs(&dir.join(name)).unwrap_or_default()
-}
-
-fn size_of_logs(partition: &Path) -> io::Result<u64> {
-    let mut size = 0;
-    for entry in std::fs::read_dir(partition)? {
-        let entry = entry?;
-        if entry.path().extension().is_some_and(|ending| ending == "log") {
-            size += entry.metadata()?.len();
-        }
-    }
-    Ok(size)
 }

@@ -9,6 +9,9 @@ mod cluster;
 mod configs;
 mod consumer_groups;
 mod coordinators;
+mod create_partitions;
+mod delete_records;
+mod describe_producers;
 mod features;
 mod fetch;
 mod groups;
@@ -16,11 +19,10 @@ mod list_offsets;
 mod log_dirs;
 mod member;
 mod metadata;
+mod offset_for_leader_epoch;
 mod offsets;
 mod operations;
-mod partitions;
 mod produce;
-mod producers;
 mod protocols;
 mod quorum;
 mod quotas;
@@ -32,6 +34,7 @@ mod topics;
 mod transactions;
 mod users;
 mod versions;
+mod write_txn_markers;
 
 use crate::broker::Broker;
 use crate::net::{Handler, Responder};
@@ -41,7 +44,6 @@ use crate::shares::Session;
 use crate::sync::Mutex;
 use bytes::{Buf, Bytes};
 
-pub(crate) use log_dirs::size_of_unused;
 use loglane_protocol::messages::{ApiKey, RequestHeader};
 use loglane_protocol::{Message, StrBytes, VersionRange};
 use repeats::Asking;
@@ -150,16 +152,18 @@ const APIS: &[&[Api]] = &[
     configs::APIS,
     consumer_groups::APIS,
     coordinators::APIS,
+    create_partitions::APIS,
+    delete_records::APIS,
+    describe_producers::APIS,
     features::APIS,
     fetch::APIS,
     groups::APIS,
     list_offsets::APIS,
     log_dirs::APIS,
     metadata::APIS,
+    offset_for_leader_epoch::APIS,
     offsets::APIS,
-    partitions::APIS,
     produce::APIS,
-    producers::APIS,
     quorum::APIS,
     quotas::APIS,
     sasl::APIS,
@@ -169,6 +173,7 @@ const APIS: &[&[Api]] = &[
     transactions::APIS,
     users::APIS,
     versions::APIS,
+    write_txn_markers::APIS,
 ];
 
 /// The APIs of a broker. For some a member of a cluster has handlers of its own, which come first.

@@ -1,22 +1,22 @@
-//! Produce: appends what clients send, and answers when it is committed.
+//! Produce: appends what clients send, and answers when it is on disk. With `acks=all` it answers when the whole ISR has it (Kafka:
+//! `ReplicaManager.handleProduceAppend`).
 
 #![forbid(unsafe_code)]
 
-mod entering;
 mod refused;
-mod replicas;
 mod transactional;
 
 use super::{Api, Request};
 use crate::broker::Broker;
+use crate::cluster::Replica;
 use crate::error::code_of;
 use crate::leader::{Leader, Uncommitted};
 use crate::net::Responder;
+use crate::runtime;
 use crate::security::{Access, Operation};
 use crate::sync::Mutex;
 use crate::topics::{Topic, TopicKey};
 use bytes::Bytes;
-pub(super) use entering::admit;
 use loglane::{AppendInfo, ClientBatch, Offset, Partition};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -25,10 +25,9 @@ use loglane_protocol::messages::produce_response::{
     PartitionProduceResponse, TopicProduceResponse,
 };
 use loglane_protocol::messages::{ApiKey, ProduceRequest, ProduceResponse, TransactionalId};
-pub(super) use replicas::OF_MEMBERS;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 pub(super) const APIS: &[Api] =
     &[Api::new::<ProduceRequest>(ApiKey::Produce, |broker, request, answer| {
@@ -47,6 +46,17 @@ fn may_be_internal(request: &Request) -> bool {
     request.client_id.as_deref() == Some(ADMIN_CLIENT)
 }
 
+/// Producers that want the whole ISR to have their records.
+const ACKS_ALL: i16 = -1;
+
+/// A batch for a partition that is led here.
+struct Batch {
+    /// Its place in the response.
+    place: (usize, usize),
+    data: PartitionProduceData,
+    leader: Leader,
+}
+
 /// A request whose appends are under way.
 struct UnderWay {
     /// Appends without a result, and one for the request itself until all are submitted.
@@ -54,6 +64,8 @@ struct UnderWay {
     responses: Mutex<Vec<TopicProduceResponse>>,
     answer: Mutex<Option<Responder>>,
     wants_response: bool,
+    /// With `acks=all`: the time by which the whole ISR has to have the records.
+    until: Option<Instant>,
     /// How long the client's next requests wait.
     throttle_ms: i32,
 }
@@ -78,32 +90,35 @@ fn handle(
             Operation::Write,
             TopicKey::of(&topic.name, topic.topic_id),
         );
+        let hosted = found.as_ref().map(|topic| (topic, broker.replicas.of(topic)));
         for (at, data) in topic.partition_data.into_iter().enumerate() {
             let place = (topic_at, at);
-            let partition = match &found {
+            let replica = match &hosted {
                 _ if !acks_are_known => Err(Code::InvalidRequiredAcks),
                 // Else any producer could move what groups have committed.
-                Ok(topic) if topic.is_internal() && topic.has(data.index) && !may_be_internal => {
+                Ok((topic, _))
+                    if topic.is_internal() && topic.has(data.index) && !may_be_internal =>
+                {
                     Err(Code::InvalidTopicException)
                 }
-                Ok(topic) => Ok((topic, broker.topics.ready(topic, data.index))),
-                Err(code) => Err(*code),
+                Ok((topic, hosted)) => match hosted.if_ready(data.index).transpose() {
+                    Some(replica) => replica.cloned(),
+                    None => {
+                        append_when_open(
+                            broker,
+                            &under_way,
+                            place,
+                            topic,
+                            data,
+                            version,
+                            id.cloned(),
+                        );
+                        continue;
+                    }
+                },
+                Err(code) => Err(**code),
             };
-            let is_transactional = transactional::is_transactional(&data);
-            match partition {
-                Ok((topic, Some(partition))) if is_transactional => {
-                    let (topic, partition) = (topic.name.clone(), partition.clone());
-                    of_transaction.push(transactional::Batch { place, topic, partition, data });
-                }
-                Ok((_, Some(partition))) => {
-                    append(broker, &under_way, place, partition.clone(), data, Counting::GoesOn);
-                }
-                Ok((topic, None)) => {
-                    let id = id.filter(|_| is_transactional).cloned();
-                    append_when_open(broker, &under_way, place, topic, data, version, id);
-                }
-                Err(code) => under_way.set(place, |response| response.error_code = code.code()),
-            }
+            append_or_defer(broker, &under_way, place, data, replica, &mut of_transaction);
         }
     }
     if !of_transaction.is_empty() {
@@ -132,42 +147,38 @@ fn append_when_open(
     id: Option<TransactionalId>,
 ) {
     under_way.left.fetch_add(1, Ordering::Relaxed);
-    let (on, under_way, name) = (Arc::clone(broker), Arc::clone(under_way), topic.name.clone());
-    broker.topics.with_partition(topic, data.index, move |partition| {
-        match partition.cloned() {
-            Ok(partition) if transactional::is_transactional(&data) => {
-                let batch = transactional::Batch { place, topic: name, partition, data };
-                transactional::append_all(&on, &under_way, version, id.as_ref(), vec![batch]);
-            }
-            Ok(partition) => append(&on, &under_way, place, partition, data, Counting::GoesOn),
-            Err(code) => under_way.set(place, |response| response.error_code = code.code()),
+    let (on, under_way) = (Arc::clone(broker), Arc::clone(under_way));
+    broker.replicas.with_open(topic, data.index, move |replica| {
+        let mut of_transaction = Vec::new();
+        append_or_defer(&on, &under_way, place, data, replica, &mut of_transaction);
+        if !of_transaction.is_empty() {
+            transactional::append_all(&on, &under_way, version, id.as_ref(), of_transaction);
         }
         under_way.one_less();
     });
 }
 
-/// Appends to a partition of a single broker.
-fn append(
+/// Appends a batch if this broker leads its partition. A batch of a transaction is put into `of_transaction` instead.
+fn append_or_defer(
     broker: &Broker,
     under_way: &Arc<UnderWay>,
     place: (usize, usize),
-    partition: Partition,
     data: PartitionProduceData,
-    counting: Counting,
+    replica: Result<Arc<Replica>, Code>,
+    of_transaction: &mut Vec<Batch>,
 ) {
-    submit(broker, under_way, place, data, counting, Leader::Alone(partition), None);
+    match replica.and_then(|replica| Leader::for_append(replica, under_way.until.is_some())) {
+        Ok(leader) if transactional::is_transactional(&data) => {
+            of_transaction.push(Batch { place, data, leader });
+        }
+        Ok(leader) => append(broker, under_way, Batch { place, data, leader }, Counting::GoesOn),
+        Err(code) => under_way.set(place, |response| response.error_code = code.code()),
+    }
 }
 
-/// Starts an append, and puts its result into the response. It waits for other replicas up to the time `until`, if there is one.
-fn submit(
-    broker: &Broker,
-    under_way: &Arc<UnderWay>,
-    place: (usize, usize),
-    data: PartitionProduceData,
-    counting: Counting,
-    leader: Leader,
-    until: Option<Instant>,
-) {
+/// Starts an append, and puts its result into the response.
+fn append(broker: &Broker, under_way: &Arc<UnderWay>, batch: Batch, counting: Counting) {
+    let Batch { place, data, leader } = batch;
     let records = data.records.unwrap_or_default();
     let batch = match checked(records.clone()) {
         Ok(batch) => batch,
@@ -185,7 +196,7 @@ fn submit(
             drop(records);
             under_way.left.fetch_add(1, Ordering::Relaxed);
             let under_way = Arc::clone(under_way);
-            pending.on_ready(move |appended| on_disk(under_way, place, &leader, until, appended));
+            pending.on_ready(move |appended| on_disk(under_way, place, &leader, appended));
         }
         Err(error) if refused::is_about_records(&error) => {
             under_way.left.fetch_add(1, Ordering::Relaxed);
@@ -218,7 +229,6 @@ fn on_disk(
     under_way: Arc<UnderWay>,
     place: (usize, usize),
     leader: &Leader,
-    until: Option<Instant>,
     appended: loglane::Result<AppendInfo>,
 ) {
     let info = match appended {
@@ -229,7 +239,7 @@ fn on_disk(
             return under_way.one_less();
         }
     };
-    let log = leader.log().clone();
+    let (log, until) = (leader.log().clone(), under_way.until);
     leader.commit_until(Offset(info.last_offset.0 + 1), until, move |committed| {
         under_way.set(place, |response| match committed {
             Ok(()) => acknowledge(response, &log, info),
@@ -274,11 +284,13 @@ impl UnderWay {
                 false => response.with_name(topic.name.clone()),
             });
         }
+        let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
         Arc::new(UnderWay {
             left: AtomicUsize::new(1),
             responses: Mutex::new(responses),
             answer: Mutex::new(Some(answer)),
             wants_response: request.acks != 0,
+            until: (request.acks == ACKS_ALL).then(|| runtime::now() + timeout),
             throttle_ms,
         })
     }

@@ -9,7 +9,7 @@ use crate::error::{Refused, code_of, described};
 use crate::internal;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
-use crate::topics::TopicKey;
+use crate::topics::{LocalTopics, TopicKey};
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -100,10 +100,11 @@ pub(super) fn create_one(
 ) -> Result<Made, Refused> {
     let name = topic.name.as_str();
     check_name(name)?;
+    let local = broker.local().map_err(described)?;
     if broker.topics.by_name(name).is_some() {
         return refuse(Code::TopicAlreadyExists, &format!("Topic '{name}' already exists."));
     }
-    if let Some(other) = broker.topics.colliding(name) {
+    if let Some(other) = local.colliding(name) {
         let message = format!("Topic '{name}' collides with existing topic: {other}");
         return refuse(Code::InvalidTopicException, &message);
     }
@@ -122,14 +123,14 @@ pub(super) fn create_one(
     let asked = needed.chain(topic.configs.iter().map(|config| {
         (config.name.as_str(), Change::Set(config.value.as_deref().unwrap_or_default()))
     }));
-    let (change, settings) = configs::change(&broker.topics.defaults(), &Stored::new(), asked)?;
+    let (change, settings) = configs::change(&local.defaults(), &Stored::new(), asked)?;
     let count = count_of(broker, topic)?;
     let shown = i32::try_from(count).unwrap_or(i32::MAX);
     if validate_only {
         return Ok(Made { id: Uuid::nil(), count: shown, settings });
     }
-    let made = broker.topics.create(name, count, &change).map_err(described)?;
-    Ok(Made { id: made.id, count: shown, settings })
+    let id = local.create(name, count, &change).map_err(described)?;
+    Ok(Made { id, count: shown, settings })
 }
 
 /// How many partitions it gets. There is one broker to put them on.
@@ -230,7 +231,10 @@ pub(super) fn check_name(name: &str) -> Result<(), Refused> {
 }
 
 fn shown(broker: &Broker, settings: &Stored) -> Vec<CreatableTopicConfigs> {
-    let settings = configs::of_new_topic(&broker.topics.defaults(), settings);
+    let settings = configs::of_new_topic(
+        &broker.local().map(LocalTopics::defaults).unwrap_or_default(),
+        settings,
+    );
     let settings = settings.into_iter().map(|setting| {
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_static_str(setting.name))
@@ -266,7 +270,7 @@ fn delete(broker: &Arc<Broker>, access: Access, request: DeleteTopicsRequest, an
             match found {
                 Ok(found) => {
                     let result = result.with_name(Some(found.name.clone())).with_topic_id(found.id);
-                    match broker.topics.delete(&found.name) {
+                    match broker.local().and_then(|local| local.delete(&found)) {
                         Ok(()) => {
                             broker.topic_deleted(&found.name);
                             result

@@ -23,7 +23,6 @@
 //! | `entering.rs` | asks the coordinators of transactions whether producers may write here |
 //! | `markers.rs` | asks the leaders of partitions to end transactions |
 //! | `sender.rs` | the threads that send requests to other nodes |
-//! | `catalog.rs` | tells the rest of the broker which topics there are |
 //! | `throttle.rs` | limits of replication |
 //! | `forward.rs` | requests that only the controller can answer |
 //! | `wanted.rs` | topics that controllers make for clients |
@@ -31,7 +30,6 @@
 
 #![forbid(unsafe_code)]
 
-mod catalog;
 mod client;
 mod connection;
 mod controllers;
@@ -75,10 +73,10 @@ use crate::Options;
 use crate::endpoint::Endpoint;
 use crate::error::Error;
 use crate::metadata::Policies;
+use crate::pool::Pool;
 use crate::runtime;
 use crate::security::Outgoing;
 use crate::threads::Threads;
-use crate::topics::Topics;
 use controllers::{ControllerChannel, Controllers};
 use fetchers::{Fetchers, Replication};
 use forward::Forwarder;
@@ -121,7 +119,7 @@ pub(crate) struct Member {
     pub(crate) forwarder: Forwarder,
     fetchers: Arc<Fetchers>,
     last_run: LastRun,
-    image: Arc<Published>,
+    pub(crate) image: Arc<Published>,
     controllers: Arc<Controllers>,
     running: Running,
 }
@@ -136,7 +134,7 @@ impl Member {
         options: &Options,
         engines: &[Arc<Engine>],
         endpoints: &[Arc<Endpoint>],
-        threads: &Threads,
+        (threads, disk): (&Threads, &Arc<Pool>),
         told: impl Fn(&Policies) + Send + 'static,
     ) -> Result<Option<Member>, Error> {
         let Some(membership) = &options.membership else { return Ok(None) };
@@ -181,7 +179,7 @@ impl Member {
         end.joined();
         let defaults = &options.topic_defaults;
         let replicas =
-            Replicas::new(dirs, &node, broker_epoch, &image, defaults, membership.lag_max);
+            Replicas::new(dirs, &node, broker_epoch, &image, defaults, membership.lag_max, disk);
         let replication = Arc::new(Replication {
             node: Arc::clone(&node),
             broker_epoch,
@@ -215,11 +213,7 @@ impl Member {
     }
 
     /// From now on replicas do what the metadata says. It is whole, so that what is missing there is not part of the cluster.
-    fn give_roles(
-        &self,
-        topics: Arc<Topics>,
-        changed: impl Fn(&[TopicName]) + Send + 'static,
-    ) -> Result<(), Error> {
+    fn give_roles(&self, changed: impl Fn(&[TopicName]) + Send + 'static) -> Result<(), Error> {
         let (replicas, fetchers) = (Arc::clone(&self.replicas), Arc::clone(&self.fetchers));
         let (asks, end) = (Arc::clone(&self.of_leaders), self.running.end.clone());
         let last_run = self.last_run.clone();
@@ -230,19 +224,18 @@ impl Member {
             let mut before = Arc::<Image>::default();
             replicas.run(&fetchers, (ask, Box::new(assign)), last_run, &end, |image| {
                 let before = std::mem::replace(&mut before, Arc::clone(image));
-                changed(&catalog::update(&topics, &replicas, &before, image));
+                changed(&before.topics.deleted_in(&image.topics));
             })
         })
     }
 
     /// Has the controllers tell clients of this broker, when its replicas have their roles. Returns when this broker tells them of itself, too.
-    /// From now on `topics` are those of the cluster. `changed` runs after each change of the metadata, and gets the topics that were deleted.
+    /// `changed` runs after each change of the metadata, and gets the topics that were deleted.
     pub(crate) fn serve(
         &self,
-        topics: &Arc<Topics>,
         changed: impl Fn(&[TopicName]) + Send + 'static,
     ) -> Result<(), Error> {
-        self.give_roles(Arc::clone(topics), changed)?;
+        self.give_roles(changed)?;
         let Running { heart, end, .. } = &self.running;
         while !self.replicas.has_applied_once() && !end.pause(LOOK_EVERY) {}
         let until = runtime::now() + SERVE_TIME;

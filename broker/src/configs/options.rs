@@ -141,6 +141,11 @@ pub struct Options {
 }
 
 impl Options {
+    /// Whether a leader sends consumers to a follower in their rack (KIP-392).
+    pub(crate) fn selects_by_rack(&self) -> bool {
+        self.membership.as_ref().is_some_and(|member| member.selects_by_rack)
+    }
+
     /// Defaults for a directory.
     pub fn new(dir: impl Into<PathBuf>) -> Options {
         Options {

@@ -313,7 +313,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
     }
 
     fn load(&self, context: &Context) -> Result<Box<Loaded<S>>, Code> {
-        let alone = || context.topics.partition(&self.topic, self.index).map(Leader::Alone);
+        let alone = || context.replicas.find(&self.topic, self.index).and_then(Leader::of);
         let leader = self.elected().unwrap_or_else(alone)?;
         let state = S::load(context, leader.log())?;
         Ok(Box::new(Loaded { log: ShardLog::new(leader), state }))

@@ -3,7 +3,6 @@
 #![forbid(unsafe_code)]
 
 use super::partition::{CoordinatorPartition, CoordinatorShard};
-use crate::Options;
 use crate::cluster::Image;
 use crate::configs::held;
 use crate::context::Context;
@@ -54,7 +53,8 @@ impl<S: CoordinatorShard> InternalTopic<S> {
     }
 
     /// Returns the topic, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
-    pub(crate) fn make(&self, topics: &Topics, options: &Options) -> Result<Arc<Topic>, Code> {
+    pub(crate) fn make(&self, context: &Context) -> Result<Arc<Topic>, Code> {
+        let (topics, options) = (&context.topics, &context.options);
         let _making = self.making.lock();
         if let Some(topic) = topics.by_name(self.name) {
             return Ok(topic);
@@ -64,12 +64,14 @@ impl<S: CoordinatorShard> InternalTopic<S> {
             return Err(Code::CoordinatorNotAvailable);
         }
         let count = partitions_of(self.name, options);
-        match settings(self.name).and_then(|settings| topics.create(self.name, count, &settings)) {
+        match settings(self.name)
+            .and_then(|settings| context.local()?.create(self.name, count, &settings))
+        {
             // Another thread makes or deletes the topic at this moment.
-            Err(loglane::Error::AlreadyExists { .. }) => {
+            Ok(_) | Err(loglane::Error::AlreadyExists { .. }) => {
                 topics.by_name(self.name).ok_or(Code::LeaderNotAvailable)
             }
-            made => made.map_err(|error| code_of(&error)),
+            Err(error) => Err(code_of(&error)),
         }
     }
 

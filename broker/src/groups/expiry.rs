@@ -66,7 +66,16 @@ impl ShardContext<'_> {
     /// Forgets the offsets of a topic that is deleted.
     pub(super) fn forget_topic(&mut self, topic: &StrBytes) {
         let groups = self.state.table.groups.iter();
-        let with_topic = groups.map(|(id, group)| (id, group.offsets.partitions_of(topic)));
+        // A member learns of the deletion when its replicas are gone. Offsets of a new topic with this name may be here by then.
+        let new_id = self.context.topics.by_name(topic).map(|topic| topic.id);
+        let with_topic = groups.map(|(id, group)| {
+            let mut offsets = group.offsets.partitions_of(topic);
+            offsets.retain(|(_, number)| match group.offsets.get(topic, *number, false) {
+                super::OffsetLookup::Offset(offset) => Some(offset.topic_id) != new_id,
+                _ => true,
+            });
+            (id, offsets)
+        });
         let with_topic = with_topic.filter(|(_, offsets)| !offsets.is_empty());
         let with_topic: Vec<_> = with_topic.map(|(id, offsets)| (id.clone(), offsets)).collect();
         for (id, offsets) in with_topic {

@@ -79,12 +79,12 @@ mod tests {
     use crate::groups::records::{Committed, offset_key};
     use crate::leader::Leader;
     use loglane::format::{BatchBuilder, Codec};
-    use loglane::{AppendOptions, Config, Engine, TransactionMarker, TransactionOutcome, Uuid};
+    use loglane::{AppendOptions, TransactionMarker, TransactionOutcome, Uuid};
     use loglane_protocol::StrBytes;
     use std::sync::mpsc::channel;
 
     /// A partition to which offsets are committed, by producers or by nobody.
-    struct Log(Partition);
+    struct Log(Partition, Leader);
 
     impl Log {
         fn commit(&self, partition: i32, offset: i64, producer: Option<i64>) {
@@ -94,7 +94,7 @@ mod tests {
                 Committed { offset, leader_epoch, metadata, committed_ms, expires_ms, topic_id };
             let changes = [(offset_key("g", "t", partition), Some(value.write()))];
             let (sender, stored) = channel();
-            let leader = Leader::Alone(self.0.clone());
+            let leader = self.1.clone();
             match producer {
                 Some(id) => write_in_transaction(&leader, (id, 0), 0, &changes, move |end| {
                     sender.send(end.is_ok()).unwrap()
@@ -138,9 +138,13 @@ mod tests {
     #[test]
     fn offsets_of_transactions_are_loaded_as_their_markers_say() {
         let dir = tempfile::tempdir().unwrap();
-        let engine = Engine::open(Config::new(dir.path())).unwrap();
-        engine.create_topic("o", 1).unwrap();
-        let log = Log(engine.partition("o", 0).unwrap());
+        let mut options = crate::Options::new(dir.path());
+        options.listen.set_port(0);
+        let server = crate::Server::start(options).unwrap();
+        let broker = server.broker();
+        broker.local().unwrap().create("o", 1, &loglane::SettingsChange::new()).unwrap();
+        let replica = broker.replicas.find(&broker.topics.by_name("o").unwrap(), 0).unwrap();
+        let log = Log(replica.log.clone(), Leader::of(replica).unwrap());
         log.commit(0, 10, Some(1));
         log.commit(1, 11, Some(2));
         log.end(1, TransactionOutcome::Commit);

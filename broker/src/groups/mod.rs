@@ -74,7 +74,7 @@ impl Groups {
 
     /// Returns the topic of groups, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
     pub(crate) fn make_topic(&self) -> Result<Arc<Topic>, Code> {
-        self.topic.make(&self.context.topics, &self.context.options)
+        self.topic.make(&self.context)
     }
 
     /// Runs a task in the turn of the partition that has this group. The task may run on any thread, and must not wait.

@@ -2,7 +2,6 @@
 
 #![forbid(unsafe_code)]
 
-use crate::api::size_of_unused;
 use crate::broker::Broker;
 use crate::collections::HashMap;
 use crate::groups::GroupOffset;
@@ -146,9 +145,7 @@ impl Watch {
     }
 
     fn paused(&self) -> BTreeMap<String, String> {
-        let dirs = self.broker.member.iter().flat_map(|member| member.replicas.dirs.iter().skip(1));
-        let engines = dirs.map(|dir| &dir.engine).chain([&self.broker.engine]);
-        engines.flat_map(|engine| engine.paused_topics()).collect()
+        self.broker.replicas.dirs.iter().flat_map(|dir| dir.engine.paused_topics()).collect()
     }
 
     fn look_at(
@@ -158,18 +155,18 @@ impl Watch {
         unused: &mut HashMap<(Uuid, i32), u64>,
     ) -> TopicLook {
         let mut look = TopicLook { partitions: topic.count(), ..TopicLook::default() };
-        for number in 0..topic.count() {
-            if let Some(partition) = topic.opened(number) {
-                let stat = partition.stat();
+        let hosted = self.broker.replicas.of(topic);
+        for number in (0..topic.count()).filter(|number| hosted.dir_of(*number).is_some()) {
+            if let Some(replica) = hosted.get(number) {
+                let stat = replica.log.stat();
                 look.bytes += stat.bytes;
                 look.used += 1;
                 look.offsets += u64::try_from(stat.log_end_offset.0).unwrap_or_default();
                 continue;
             }
-            let place = (topic.id, number);
-            let dir = &self.broker.options.dir;
+            let place = (topic.key, number);
             let size = known.get(&place).copied();
-            let size = size.unwrap_or_else(|| size_of_unused(dir, topic, number));
+            let size = size.unwrap_or_else(|| hosted.size_of(number));
             unused.insert(place, size);
             look.bytes += size;
         }
@@ -190,9 +187,8 @@ impl Watch {
     }
 
     fn lag(&self, progress: &GroupOffset) -> Option<u64> {
-        let topics = &self.broker.topics;
-        let partition = topics.partition(&*topics.by_name(&progress.topic)?, progress.partition);
-        let partition = partition.ok()?;
+        let topic = self.broker.topics.by_name(&progress.topic)?;
+        let partition = &self.broker.replicas.find(&topic, progress.partition).ok()?.log;
         // Records that were deleted are not to be read any more.
         let from = progress.offset.max(partition.log_start_offset().0);
         let lag = partition.high_watermark().0 - from;

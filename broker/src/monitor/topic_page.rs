@@ -30,7 +30,7 @@ pub(super) fn topic(broker: &Broker, name: &str) -> Response {
     let numbers = (0..topic.count()).take(PARTITIONS_MAX);
     let partitions: Vec<(i32, Partition)> = numbers
         .take_while(|_| Instant::now() < end)
-        .filter_map(|number| Some((number, broker.topics.partition(&topic, number).ok()?)))
+        .filter_map(|number| Some((number, broker.replicas.find(&topic, number).ok()?.log.clone())))
         .collect();
     let body = html! {
         header {

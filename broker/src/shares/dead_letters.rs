@@ -184,9 +184,9 @@ fn make_topic(context: &Context, name: &str) -> Result<Target, &'static str> {
     }
     let made = SettingsChange::new()
         .set(ENABLE_SETTING, "true")
-        .and_then(|settings| context.topics.create(name, context.options.partitions, &settings));
+        .and_then(|settings| context.local()?.create(name, context.options.partitions, &settings));
     match made.map_err(|error| code_of(&error)) {
-        Ok(topic) => Ok(Target::Topic(topic)),
+        Ok(_) => Ok(context.topics.by_name(name).map_or(Target::BeingMade, Target::Topic)),
         Err(Code::TopicAlreadyExists) => Ok(Target::BeingMade),
         Err(_) => Err("the topic cannot be made"),
     }

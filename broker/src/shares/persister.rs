@@ -39,7 +39,7 @@ impl Persister {
 
     /// Returns the topic of the coordinator, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
     pub(crate) fn make_topic(&self) -> Result<Arc<Topic>, Code> {
-        self.topic.make(&self.context.topics, &self.context.options)
+        self.topic.make(&self.context)
     }
 
     /// Loads the partitions that this broker coordinates.

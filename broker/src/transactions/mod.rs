@@ -14,6 +14,7 @@
 //! | `transaction.rs` | one transactional id as a state machine |
 //! | `record.rs` | Kafka's records of it |
 //! | `log.rs` | a partition of `__transaction_state`, and the ids that it has |
+//! | `verification.rs` | leaders ask whether a producer may write to their partitions |
 //! | `markers.rs` | from a decision to the last marker |
 //! | `expiration.rs` | timeouts, and ids that nobody uses any more |
 
@@ -24,8 +25,10 @@ mod log;
 mod markers;
 mod record;
 mod transaction;
+mod verification;
 
 pub(crate) use transaction::{EPOCH_FOR_EACH, Partitions, Producer, Transaction, TransactionState};
+pub(crate) use verification::Admitted;
 
 use crate::context::Context;
 use crate::coordinator::{InternalTopic, find_partition, load_all, partition_of};
@@ -92,7 +95,7 @@ impl Transactions {
 
     /// Returns the topic of transactions, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
     pub(crate) fn make_topic(&self) -> Result<Arc<Topic>, Code> {
-        self.topic.make(&self.context.topics, &self.context.options)
+        self.topic.make(&self.context)
     }
 
     /// Ends all open transactions if the deleted topic is the one of transactions.

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Fetch, Found, Wanted};
+use super::{Fetch, Lookup, Wanted};
 use crate::security::Access;
 use crate::sync::Mutex;
 use crate::topics::{Topic, TopicKey, Topics};
@@ -16,27 +16,11 @@ const WAIT_MIN: Duration = Duration::from_secs(5);
 /// What a partition is told with while it is not open: clients ask again soon.
 pub(super) const NOT_OPEN: Code = Code::NotLeaderOrFollower;
 
-/// A partition, or that it has to be opened first.
-pub(super) fn partition(topic: &Topic, number: i32) -> Result<loglane::Partition, Code> {
-    match topic.open(number) {
-        Some(partition) => Ok(partition.clone()),
-        None if topic.has(number) => Err(NOT_OPEN),
-        None => Err(Code::UnknownTopicOrPartition),
-    }
-}
-
 /// Those of a session's partitions that have to be opened.
 pub(super) fn of_session(topics: &Topics, wanted: &[Wanted]) -> Vec<(Arc<Topic>, i32)> {
-    let closed = wanted.iter().filter(|wanted| wanted.partition.as_ref().err() == Some(&NOT_OPEN));
+    let closed = wanted.iter().filter(|wanted| wanted.is_closed());
     let find = |wanted: &Wanted| topics.find(TopicKey::of(&wanted.topic, wanted.topic_id)).ok();
     closed.filter_map(|wanted| Some((find(wanted)?, wanted.number))).collect()
-}
-
-impl Found {
-    /// Whether there is something to tell that does not pass by itself.
-    fn has_failed(&self) -> bool {
-        ![0, NOT_OPEN.code()].contains(&self.data.error_code)
-    }
 }
 
 impl Fetch {
@@ -53,10 +37,11 @@ impl Fetch {
             return self.on_disk(move |fetch| fetch.answer_beside(closed, access, bytes_min, wait));
         };
         let broker = Arc::clone(&self.broker);
-        if found.iter().any(|found| found.bytes() > 0 || found.has_failed()) {
+        let mut open = found.iter().zip(&self.session.wanted).filter(|(_, one)| !one.is_closed());
+        if open.any(|(found, _)| found.bytes() > 0 || found.is_urgent()) {
             self.send(found);
             for (topic, number) in closed {
-                broker.topics.with_partition(&topic, number, |_| {});
+                broker.replicas.with_open(&topic, number, |_| {});
             }
             return;
         }
@@ -69,7 +54,8 @@ impl Fetch {
             let Some((mut fetch, access)) = waiting else { return };
             outbox.run(move || {
                 fetch.may_wait = false;
-                fetch.session.find_again(&access, &fetch.broker.topics);
+                let (broker, reader) = (&fetch.broker, &fetch.reader);
+                fetch.session.refresh(&Lookup { broker, access: &access, reader });
                 fetch.answer_or_wait(bytes_min, wait);
             });
         };
@@ -82,7 +68,7 @@ impl Fetch {
         }
         for (topic, number) in closed {
             let go_on = go_on.clone();
-            broker.topics.with_partition(&topic, number, move |_| go_on());
+            broker.replicas.with_open(&topic, number, move |_| go_on());
         }
     }
 }

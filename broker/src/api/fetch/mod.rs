@@ -1,17 +1,18 @@
-//! Fetch: records as they are stored, by sendfile. One that finds too little waits for more.
+//! Fetch: records as they are stored, by sendfile. One that finds too little waits for more (Kafka: `DelayedFetch`).
 
 #![forbid(unsafe_code)]
 
 mod closed;
-mod replicas;
 mod response;
 mod session;
+mod source;
 
 use super::{Api, Client, Request, charge};
 use crate::broker::Broker;
+use crate::cluster::Replica;
 use crate::error::code_of;
 use crate::net::Responder;
-use crate::security::Direction;
+use crate::security::{Direction, Operation};
 use bytes::Bytes;
 use loglane::{FetchOptions, Isolation, Lease, Offset, Partition, Uuid};
 use loglane_protocol::ResponseError as Code;
@@ -19,10 +20,9 @@ use loglane_protocol::messages::fetch_request::FetchPartition;
 use loglane_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use loglane_protocol::messages::{ApiKey, BrokerId, FetchRequest, FetchResponse, TopicName};
 use loglane_protocol::{Message, StrBytes};
-pub(super) use replicas::OF_MEMBERS;
-use replicas::Source;
-use session::Session;
 pub(crate) use session::Sessions;
+use session::{Lookup, Session};
+use source::{Reader, Source};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,8 +44,7 @@ struct Fetch {
     isolation: Isolation,
     bytes_max: u64,
     session: Session,
-    /// Another broker of the cluster fetches.
-    is_follower: bool,
+    reader: Reader,
     /// It runs on a thread that may wait for the disk.
     may_wait: bool,
 }
@@ -55,13 +54,18 @@ struct Wanted {
     topic: TopicName,
     topic_id: Uuid,
     number: i32,
-    partition: Result<Partition, Code>,
+    /// `None` while its log is not open.
+    replica: Result<Option<Arc<Replica>>, Code>,
     from: Offset,
+    /// The leader epoch that the client knows, and that of the last record that it has. Each may be −1.
+    leader_epoch: i32,
+    last_fetched_epoch: i32,
+    /// Where the log of a follower begins.
+    log_start: i64,
     bytes_max: u64,
     /// High watermark and log start offset that the client knows.
     told: (i64, i64),
-    /// The replica that a member of a cluster reads.
-    source: Option<Source>,
+    source: Result<Source, Code>,
 }
 
 /// What one partition gives.
@@ -73,7 +77,12 @@ struct Found {
 fn handle(broker: &Arc<Broker>, from: &Request, request: FetchRequest, answer: Responder) {
     let (fetch, bytes_min, wait) = Fetch::new(broker, from, &request, answer);
     let access = from.access(broker);
-    match from.client.sessions.fetches.take(&access, &broker.topics, request) {
+    let allowed = match fetch.reader {
+        Reader::Follower { .. } => access.cluster(Operation::ClusterAction),
+        Reader::Consumer { .. } => Ok(()),
+    };
+    let lookup = Lookup { broker, access: &access, reader: &fetch.reader };
+    match allowed.and_then(|()| from.client.sessions.fetches.take(&lookup, request)) {
         Ok(session) => {
             let closed = closed::of_session(&broker.topics, &session.wanted);
             let fetch = Fetch { session, ..fetch };
@@ -94,7 +103,9 @@ impl Fetch {
         request: &FetchRequest,
         answer: Responder,
     ) -> (Fetch, u64, Duration) {
+        let reader = Reader::of(broker, request, from.version);
         let isolation = match request.isolation_level {
+            _ if reader.is_follower() => Isolation::LogEnd,
             0 => Isolation::HighWatermark,
             _ => Isolation::ReadCommitted,
         };
@@ -107,7 +118,7 @@ impl Fetch {
         let of_quota = user.and_then(|user| quotas.response_bytes_max(user, &client_id));
         let bytes_max = bytes_max.min(of_quota.unwrap_or(u64::MAX)).max(1);
         let (broker, client) = (Arc::clone(broker), Arc::clone(&from.client));
-        let (session, is_follower, may_wait) = (Session::default(), false, false);
+        let (session, may_wait) = (Session::default(), false);
         let fetch = Fetch {
             broker,
             client,
@@ -116,7 +127,7 @@ impl Fetch {
             isolation,
             bytes_max,
             session,
-            is_follower,
+            reader,
             may_wait,
         };
         (fetch, bytes_min.min(bytes_max), wait)
@@ -161,14 +172,16 @@ impl Fetch {
     /// The partitions that may get more records, and from where on.
     fn interests(&self) -> Vec<(Partition, Offset)> {
         let interest = |wanted: &Wanted| {
-            let log = wanted.partition.clone().ok()?;
+            let log = wanted.served().ok().filter(|(source, _)| !source.is_slowed)?.1.log.clone();
             // A consumer that is ahead of a new leader's high watermark waits until that moves.
-            let from =
-                if self.is_follower { wanted.from } else { wanted.from.min(log.high_watermark()) };
+            let from = if self.reader.is_follower() {
+                wanted.from
+            } else {
+                wanted.from.min(log.high_watermark())
+            };
             Some((log, from))
         };
-        let may_grow = |wanted: &&Wanted| !wanted.source.as_ref().is_some_and(Source::is_slowed);
-        self.session.wanted.iter().filter(may_grow).filter_map(interest).collect()
+        self.session.wanted.iter().filter_map(interest).collect()
     }
 
     /// What each partition has, in the order in which they are wanted. `None` if this thread would have to wait for the disk,
@@ -178,12 +191,9 @@ impl Fetch {
         let (before, from) = wanted.split_at(self.session.first.min(wanted.len()));
         let (mut left, mut has_some) = (self.bytes_max, false);
         let mut look = |wanted: &Wanted| {
-            let found = match &wanted.partition {
-                Ok(partition) => match &wanted.source {
-                    None => self.find(wanted, wanted.from, partition, left, has_some)?,
-                    Some(source) => self.find_at(wanted, source, partition, left, has_some)?,
-                },
-                Err(code) => wanted.failed(*code),
+            let found = match wanted.served() {
+                Ok((source, replica)) => self.find_at(wanted, source, replica, left, has_some)?,
+                Err(code) => wanted.failed(code),
             };
             has_some |= found.bytes() > 0;
             left = left.saturating_sub(found.bytes());
@@ -244,14 +254,14 @@ impl Fetch {
         let last = found.iter().rposition(|found| found.bytes() > 0);
         let bytes = found.iter().map(Found::bytes).sum();
         let (broker, client, id) = (&self.broker, &self.client, &self.client_id);
-        let throttle_ms = match self.is_follower {
+        let throttle_ms = match self.reader.is_follower() {
             true => 0,
             false => charge(broker, client, id, Direction::Consume, bytes, &self.answer),
         };
         let mut told = Vec::with_capacity(found.len());
         for (wanted, found) in self.session.wanted.iter_mut().zip(found) {
             let now = (found.data.high_watermark, found.data.log_start_offset);
-            let is_new = found.bytes() > 0 || found.data.error_code != 0 || now != wanted.told;
+            let is_new = found.bytes() > 0 || found.is_urgent() || now != wanted.told;
             wanted.told = now;
             if is_new || !goes_on {
                 told.push((&*wanted, found));
@@ -289,18 +299,31 @@ impl Wanted {
         topic: &TopicName,
         topic_id: Uuid,
         asked: &FetchPartition,
-        partition: Result<Partition, Code>,
+        replica: Result<Option<Arc<Replica>>, Code>,
     ) -> Wanted {
         Wanted {
             topic: topic.clone(),
             topic_id,
             number: asked.partition,
-            partition,
+            replica,
             from: Offset(asked.fetch_offset),
+            leader_epoch: asked.current_leader_epoch,
+            last_fetched_epoch: asked.last_fetched_epoch,
+            log_start: asked.log_start_offset,
             bytes_max: u64::try_from(asked.partition_max_bytes).unwrap_or(1).max(1),
             told: (-1, -1),
-            source: None,
+            source: Err(closed::NOT_OPEN),
         }
+    }
+
+    fn served(&self) -> Result<(&Source, &Replica), Code> {
+        let source = self.source.as_ref().map_err(|code| *code)?;
+        let replica = self.replica.as_ref().ok().and_then(Option::as_deref);
+        Ok((source, replica.ok_or(closed::NOT_OPEN)?))
+    }
+
+    fn is_closed(&self) -> bool {
+        matches!(self.replica, Ok(None))
     }
 
     fn is_of(&self, topic: &TopicName, topic_id: Uuid) -> bool {

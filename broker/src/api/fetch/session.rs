@@ -1,17 +1,18 @@
 //! Fetch sessions: a client says once which partitions it reads, and then only what changes. The response has the
-//! partitions with something new.
+//! partitions with something new (Kafka: `FetchSession`).
 //!
 //! A session belongs to its connection and ends with it: a client that connects again begins a new one anyway.
 
 #![forbid(unsafe_code)]
 
-use super::{Wanted, closed};
+use super::Wanted;
+use super::source::Reader;
+use crate::broker::Broker;
 use crate::collections::HashMap;
 use crate::runtime;
-use crate::security::{Access, Operation};
+use crate::security::Access;
 use crate::sync::Mutex;
 use crate::topics::TopicKey;
-use crate::topics::Topics;
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::fetch_request::{FetchTopic, ForgottenTopic};
@@ -39,26 +40,30 @@ pub(super) struct Session {
     places: HashMap<(Uuid, TopicName, i32), usize>,
     /// The first to look at, so that each gets its turn when a response is full.
     pub(super) first: usize,
-    /// The version of all topics for which its partitions were last looked up.
-    topics_version: u64,
+    /// The version of topics and replicas for which its partitions were last looked up.
+    version: u64,
+}
+
+/// Who looks partitions up, and where.
+pub(super) struct Lookup<'a> {
+    pub(super) broker: &'a Broker,
+    pub(super) access: &'a Access,
+    pub(super) reader: &'a Reader,
 }
 
 impl Sessions {
     /// What a request reads. The session is away until it is given back.
-    pub(super) fn take(
-        &self,
-        access: &Access,
-        topics: &Topics,
-        request: FetchRequest,
-    ) -> Result<Session, Code> {
+    pub(super) fn take(&self, lookup: &Lookup<'_>, request: FetchRequest) -> Result<Session, Code> {
         let mut sessions = self.0.lock();
         if matches!(request.session_epoch, NEW | NONE) {
             sessions.remove(&request.session_id);
             let has_room = request.session_epoch == NEW && sessions.len() < SESSIONS_MAX;
             let id = if has_room { new_id() } else { 0 };
-            let topics_version = topics.version();
-            let mut session = Session { id, topics_version, ..Session::default() };
-            session.add(access, topics, request.topics);
+            drop(sessions);
+            let mut session =
+                Session { id, version: lookup.broker.version(), ..Session::default() };
+            session.add(lookup, request.topics);
+            session.arrive(lookup);
             return Ok(session);
         }
         let Some(known) = sessions.get(&request.session_id) else {
@@ -71,8 +76,8 @@ impl Sessions {
             sessions.remove(&request.session_id).ok_or(Code::FetchSessionIdNotFound)?;
         drop(sessions);
         session.forget(&request.forgotten_topics_data);
-        session.add(access, topics, request.topics);
-        session.find_again(access, topics);
+        session.add(lookup, request.topics);
+        session.refresh(lookup);
         Ok(session)
     }
 
@@ -92,29 +97,21 @@ fn new_id() -> i32 {
 }
 
 impl Session {
-    /// None that goes on: the client names these partitions each time.
-    pub(super) fn of(wanted: Vec<Wanted>) -> Session {
-        Session { wanted, ..Session::default() }
-    }
-
     /// True if the response has only what is new.
     pub(super) fn goes_on(&self) -> bool {
         self.epoch > 0
     }
 
-    fn add(&mut self, access: &Access, topics: &Topics, asked: Vec<FetchTopic>) {
+    fn add(&mut self, Lookup { broker, access, reader }: &Lookup<'_>, asked: Vec<FetchTopic>) {
         for topic in asked {
-            let found = topics.find_allowed(
-                access,
-                Operation::Read,
-                TopicKey::of(&topic.topic, topic.topic_id),
-            );
+            let found = reader.topic(broker, access, TopicKey::of(&topic.topic, topic.topic_id));
+            let hosted = found.as_ref().map(|topic| broker.replicas.of(topic));
             for asked in topic.partitions {
-                let partition = match &found {
-                    Ok(topic) => closed::partition(topic, asked.partition),
-                    Err(code) => Err(*code),
+                let replica = match &hosted {
+                    Ok(hosted) => hosted.if_open(asked.partition).map(Option::<&_>::cloned),
+                    Err(code) => Err(**code),
                 };
-                let wanted = Wanted::new(&topic.topic, topic.topic_id, &asked, partition);
+                let wanted = Wanted::new(&topic.topic, topic.topic_id, &asked, replica);
                 let known =
                     self.places.get(&wanted.place()).and_then(|at| self.wanted.get_mut(*at));
                 match known {
@@ -143,20 +140,26 @@ impl Session {
         }
     }
 
-    /// Looks again for partitions that were not there, and for all when a topic was made or deleted since: one of the same name is another
-    /// topic. Where rules hold they may have changed.
-    pub(super) fn find_again(&mut self, access: &Access, topics: &Topics) {
-        let version = topics.version();
-        let is_new = std::mem::replace(&mut self.topics_version, version) != version;
-        let may_differ =
-            |wanted: &&mut Wanted| is_new || wanted.partition.is_err() || access.is_limited();
+    /// Looks again for partitions that were not served, and for all when topics or replicas have changed since: a topic of the same name is
+    /// another topic. Where rules hold they may have changed.
+    pub(super) fn refresh(&mut self, lookup: &Lookup<'_>) {
+        let Lookup { broker, access, reader } = lookup;
+        let version = broker.version();
+        let is_new = std::mem::replace(&mut self.version, version) != version;
+        let may_differ = |wanted: &&mut Wanted| {
+            is_new || !matches!(wanted.replica, Ok(Some(_))) || access.is_limited()
+        };
         for wanted in self.wanted.iter_mut().filter(may_differ) {
-            let topic = topics.find_allowed(
-                access,
-                Operation::Read,
-                TopicKey::of(&wanted.topic, wanted.topic_id),
-            );
-            wanted.partition = topic.and_then(|topic| closed::partition(&topic, wanted.number));
+            let topic = reader.topic(broker, access, TopicKey::of(&wanted.topic, wanted.topic_id));
+            wanted.replica = topic
+                .and_then(|topic| Ok(broker.replicas.of(&topic).if_open(wanted.number)?.cloned()));
+        }
+        self.arrive(lookup);
+    }
+
+    fn arrive(&mut self, lookup: &Lookup<'_>) {
+        for wanted in &mut self.wanted {
+            wanted.source = lookup.reader.arrive(lookup.broker, wanted);
         }
     }
 }

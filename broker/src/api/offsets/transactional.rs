@@ -3,13 +3,11 @@
 #![forbid(unsafe_code)]
 
 use super::{Arc, Broker, Request, Responder, Unreadable, Wanted, may_commit, new_offset};
-use crate::api::produce::admit;
 use crate::cluster::Entrant;
 use crate::groups::{Committed, Committer, NewOffset, Prepared, Stale};
-use crate::leader::Leader;
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
-use crate::transactions::{EPOCH_FOR_EACH, Producer, Transaction, offsets_of};
+use crate::transactions::Producer;
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::txn_offset_commit_response::{
@@ -82,7 +80,6 @@ fn commit(
 ) {
     let version = answer.version();
     let producer = Producer { id: request.producer_id.0, epoch: request.producer_epoch };
-    let adds = (version >= ADDS_FROM).then_some(EPOCH_FOR_EACH);
     let (leader, now_ms) = (prepared.leader.clone(), broker.now_ms());
     let then = move |is_part: Result<(), Code>| {
         let done = move |result| respond(answer, topics, result);
@@ -99,25 +96,15 @@ fn commit(
             Err(code) => prepared.refuse(code, done),
         }
     };
-    if let (Some(member), Leader::Elected(replica, epoch)) = (&broker.member, leader) {
-        let entrant = Entrant {
-            producer_id: producer.id,
-            producer_epoch: producer.epoch,
-            leader_epoch: epoch.0,
-            sequence: -1,
-            counts_on: adds.is_none(),
-        };
-        return admit(member, &request.transactional_id, vec![(replica, entrant, Box::new(then))]);
-    }
-    let partitions = offsets_of(broker, &request.group_id);
-    let asked = partitions.clone();
-    let then =
-        move |entered: Result<&Transaction, Code>| {
-            then(entered.and_then(|open| {
-                open.has_all(&asked).then_some(()).ok_or(Code::TransactionAbortable)
-            }));
-        };
-    broker.transactions.enter(&request.transactional_id, producer, partitions, adds, then);
+    let entrant = Entrant {
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        leader_epoch: leader.epoch(),
+        sequence: -1,
+        counts_on: version < ADDS_FROM,
+    };
+    let entrants = vec![(leader.replica, entrant, Box::new(then) as _)];
+    broker.transactions.admit(&request.transactional_id, entrants);
 }
 
 fn mark(topics: &mut [TxnOffsetCommitResponseTopic], stale: &Stale) {

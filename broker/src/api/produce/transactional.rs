@@ -3,29 +3,21 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Counting, UnderWay, append};
+use super::{Batch, Counting, UnderWay, append};
 use crate::broker::Broker;
-use crate::transactions::{EPOCH_FOR_EACH, Partitions, Producer, Transaction};
-use loglane::Partition;
+use crate::cluster::Entrant;
+use crate::transactions::{Admitted, Producer};
 use loglane::format::BatchHeader;
 use loglane_protocol::ResponseError as Code;
+use loglane_protocol::messages::TransactionalId;
 use loglane_protocol::messages::produce_request::PartitionProduceData;
-use loglane_protocol::messages::{TopicName, TransactionalId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// The version of Produce from which on it adds partitions to the transaction by itself.
-pub(super) const ADDS_FROM: i16 = 12;
+const ADDS_FROM: i16 = 12;
 /// The version from which on clients know the code for a transaction that they have to abort.
 const ABORTABLE_FROM: i16 = 11;
-
-/// A batch of a transaction, and its place in the response.
-pub(super) struct Batch {
-    pub(super) place: (usize, usize),
-    pub(super) topic: TopicName,
-    pub(super) partition: Partition,
-    pub(super) data: PartitionProduceData,
-}
 
 /// Whether this batch is part of a transaction. A request has one batch for each partition.
 pub(super) fn is_transactional(data: &PartitionProduceData) -> bool {
@@ -52,36 +44,37 @@ pub(super) fn append_all(
     let Some(producer) = producer_of(batches.iter().map(|batch| &batch.data)) else {
         return refuse(Code::InvalidProducerIdMapping);
     };
-    let mut partitions = Partitions::new();
-    for Batch { topic, data, .. } in &batches {
-        partitions.entry(topic.to_string()).or_default().insert(data.index);
-    }
-    under_way.left.fetch_add(1, Ordering::Relaxed);
-    let (under_way, on) = (Arc::clone(under_way), Arc::clone(broker));
-    let adds = (version >= ADDS_FROM).then_some(EPOCH_FOR_EACH);
-    let counting = if adds.is_some() { Counting::BeginsAnew } else { Counting::GoesOn };
-    let then = move |entered: Result<&Transaction, Code>| {
-        for Batch { place, topic, partition, data } in batches {
-            let may_append = entered.and_then(|transaction| {
-                let is_part = transaction.has(&topic, data.index);
-                is_part.then_some(()).ok_or(Code::TransactionAbortable)
-            });
-            match may_append {
-                Ok(()) => append(&on, &under_way, place, partition, data, counting),
-                Err(code) => under_way.set(place, |response| {
+    let adds = version >= ADDS_FROM;
+    let counting = if adds { Counting::BeginsAnew } else { Counting::GoesOn };
+    let mut entrants = Vec::new();
+    for batch in batches {
+        let header = batch.data.records.as_ref().and_then(|all| BatchHeader::read(all).ok());
+        let entrant = Entrant {
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            leader_epoch: batch.leader.epoch(),
+            sequence: header.map_or(0, |header| header.base_sequence),
+            counts_on: !adds,
+        };
+        under_way.left.fetch_add(1, Ordering::Relaxed);
+        let (on, under_way, replica) =
+            (Arc::clone(broker), Arc::clone(under_way), Arc::clone(&batch.leader.replica));
+        let then = move |entered: Result<(), Code>| {
+            match entered {
+                Ok(()) => append(&on, &under_way, batch, counting),
+                Err(code) => under_way.set(batch.place, |response| {
                     response.error_code = code_for(code, version).code();
                 }),
             }
-        }
-        under_way.one_less();
-    };
-    broker.transactions.enter(id, producer, partitions, adds, then);
+            under_way.one_less();
+        };
+        entrants.push((replica, entrant, Box::new(then) as Admitted));
+    }
+    broker.transactions.admit(id, entrants);
 }
 
 /// The one producer of all batches.
-pub(super) fn producer_of<'d>(
-    batches: impl Iterator<Item = &'d PartitionProduceData>,
-) -> Option<Producer> {
+fn producer_of<'d>(batches: impl Iterator<Item = &'d PartitionProduceData>) -> Option<Producer> {
     let mut producers = batches.map(|data| {
         let header = BatchHeader::read(data.records.as_ref()?).ok()?;
         Some(Producer { id: header.producer_id, epoch: header.producer_epoch })
@@ -91,7 +84,7 @@ pub(super) fn producer_of<'d>(
 }
 
 /// What producers know to handle.
-pub(super) fn code_for(code: Code, version: i16) -> Code {
+fn code_for(code: Code, version: i16) -> Code {
     match code {
         Code::ProducerFenced => Code::InvalidProducerEpoch,
         Code::TransactionAbortable if version < ABORTABLE_FROM => Code::InvalidTxnState,

@@ -143,9 +143,9 @@ fn end_of(
 ) {
     const LATEST: i64 = -1;
     let Some(member) = &broker.member else {
-        return broker
-            .topics
-            .with_partition(topic, number, |log| then(log.ok().map(|log| log.high_watermark().0)));
+        return broker.with_leader(topic, number, |leader| {
+            then(leader.ok().map(|leader| leader.log().high_watermark().0));
+        });
     };
     let asked = ListOffsetsPartition::default().with_partition_index(number).with_timestamp(LATEST);
     let asked =

@@ -104,6 +104,9 @@ fn a_replica_copies_what_its_leader_has() {
         &image,
         &defaults,
         LONG,
+        &Arc::new(crate::pool::Pool::new(&Threads::new(|why| {
+            unreachable!("a thread ended: {why}")
+        }))),
     );
     let end = End::default();
     let replication = Replication {

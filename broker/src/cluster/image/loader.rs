@@ -30,6 +30,19 @@ impl Published {
         self.image.load_full()
     }
 
+    /// Reads the latest image for a moment. This takes no lock, and writes to no memory that threads share.
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Image) -> T) -> T {
+        read(&self.image.load())
+    }
+
+    /// Publishes a changed copy of the latest image. A single broker has no metadata log, and changes its image in this way.
+    pub(crate) fn change(&self, change: impl FnOnce(&mut Image)) {
+        let _one_at_a_time = self.waiting.lock();
+        let mut image = self.read(Image::clone);
+        change(&mut image);
+        self.image.store(Arc::new(image));
+    }
+
     /// Waits for an image with more than this offset, for this time at most. Gives the latest one.
     pub(crate) fn wait_beyond(&self, end_offset: i64, time: Duration) -> Arc<Image> {
         let waiting = self.waiting.lock();
@@ -109,7 +122,8 @@ impl<F: Fn(&Policies) + Send> Follower for Loader<F> {
     }
 
     fn end_snapshot(&mut self, end_offset: i64, _epoch: i32) -> Result<(), Fault> {
-        if let Some(snapshot) = self.snapshot.take() {
+        if let Some(mut snapshot) = self.snapshot.take() {
+            snapshot.image.topics.version += self.log.image.topics.version + 1;
             self.log = snapshot;
             self.log.image.end_offset = end_offset;
         }

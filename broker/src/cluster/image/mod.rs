@@ -9,6 +9,7 @@
 //! | `loader.rs` | takes the records in, and publishes an image after whole batches and transactions |
 //! | `topics.rs` | topics with the leaders and replicas of their partitions |
 //! | `nodes.rs` | brokers with their addresses |
+//! | `sharded.rs` | the map that images share |
 //!
 //! An image never changes. The next one shares with it what has stayed the same.
 
@@ -16,6 +17,7 @@
 
 mod loader;
 mod nodes;
+mod sharded;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topics;
@@ -58,9 +60,10 @@ impl Image {
     fn apply(&mut self, record: MetadataRecord) -> Result<(), Fault> {
         use MetadataRecord as M;
         match record {
-            M::Topic(record) => self.topics.add(&record),
+            M::Topic(record) => self.topics.insert(&record.name, record.topic_id, Arc::default()),
             M::RemoveTopic(record) => {
-                let topic = self.topics.remove(&record.topic_id)?;
+                let topic = self.topics.named_by_record(&record.topic_id)?;
+                self.topics.remove(&topic);
                 Arc::make_mut(&mut self.policies).topic_removed(&topic.name);
             }
             M::Partition(record) => self.topics.add_partition(record)?,

@@ -1,4 +1,4 @@
-//! Which producers may append records of a transaction to a partition that is led here.
+//! Which producers may append records of a transaction to a partition that is led here (Kafka: `VerificationGuard`).
 //!
 //! The coordinator of a transaction ends it in the partitions that it knows of. In any other one the records would stay open for ever. So a
 //! leader asks the coordinator before it appends the first batch of a producer. The answer holds until the marker comes that ends the
@@ -12,6 +12,8 @@
 
 #![forbid(unsafe_code)]
 
+use super::waiting::Then;
+use crate::sync::Mutex;
 use loglane_protocol::ResponseError as Code;
 use std::collections::BTreeMap;
 
@@ -48,7 +50,7 @@ enum Admission<T> {
 
 /// What is to be done with a batch.
 #[derive(PartialEq, Eq, Debug)]
-pub(super) enum Entry<T> {
+enum Entry<T> {
     /// It gets this answer now.
     Now(T, Result<(), Code>),
     /// The coordinator has to be asked. Its answer comes with this number.
@@ -57,8 +59,50 @@ pub(super) enum Entry<T> {
     Wait,
 }
 
+/// The admissions of a replica. Their lock is held while records or the marker of a transaction are handed to the log, which keeps their order.
+#[derive(Default)]
+pub(crate) struct Guards(Mutex<Admissions<Then>>);
+
+impl Guards {
+    /// Has `then` append a batch of a transaction when the coordinator has let its producer in. Records that `then` hands to the log are before the
+    /// marker that ends the transaction. It must not wait. If a number is returned, the coordinator has to be asked, and its answer goes with
+    /// this number to [`Guards::entered`].
+    pub(crate) fn enter(&self, entrant: &Entrant, then: Then) -> Option<u64> {
+        let mut admissions = self.0.lock();
+        match admissions.enter(entrant, then) {
+            Entry::Now(then, answer) => then(answer),
+            Entry::Ask(number) => return Some(number),
+            Entry::Wait => {}
+        }
+        None
+    }
+
+    /// The coordinator has answered whether a producer may write records of its transaction here.
+    pub(crate) fn entered(&self, entrant: &Entrant, number: u64, answer: Result<(), Code>) {
+        let mut admissions = self.0.lock();
+        let waiting = admissions.answered(entrant, number, answer);
+        waiting.into_iter().for_each(|then| then(answer));
+    }
+
+    /// Ends the transaction of a producer by a marker, which `append` hands to the log. Later batches have to ask the coordinator again.
+    pub(crate) fn end_transaction<T>(&self, producer_id: i64, append: impl FnOnce() -> T) -> T {
+        let mut admissions = self.0.lock();
+        let late = admissions.end(producer_id);
+        let appended = append();
+        drop(admissions);
+        late.into_iter().for_each(|then| then(Err(Code::CoordinatorNotAvailable)));
+        appended
+    }
+
+    /// The leader has changed. What the coordinators have told counts no more, since the next leader writes the markers.
+    pub(super) fn clear(&self) {
+        let waiting = self.0.lock().clear();
+        waiting.into_iter().for_each(|then| then(Err(Code::NotLeaderOrFollower)));
+    }
+}
+
 /// The producers of transactions in one partition. Batches are of the type `T`.
-pub(super) struct Admissions<T> {
+struct Admissions<T> {
     producers: BTreeMap<Key, Admission<T>>,
     /// The number of the next question.
     next: u64,
@@ -71,7 +115,7 @@ impl<T> Default for Admissions<T> {
 }
 
 impl<T> Admissions<T> {
-    pub(super) fn enter(&mut self, entrant: &Entrant, batch: T) -> Entry<T> {
+    fn enter(&mut self, entrant: &Entrant, batch: T) -> Entry<T> {
         match self.producers.get_mut(&entrant.key()) {
             Some(Admission::Admitted) => return Entry::Now(batch, Ok(())),
             Some(Admission::Asked { waiting, .. }) => {
@@ -93,12 +137,7 @@ impl<T> Admissions<T> {
 
     /// The coordinator has answered the question that `entrant` was the reason for. Returns the batches that have waited, in order. If a marker
     /// came meanwhile, they have their answer.
-    pub(super) fn answered(
-        &mut self,
-        entrant: &Entrant,
-        number: u64,
-        answer: Result<(), Code>,
-    ) -> Vec<T> {
+    fn answered(&mut self, entrant: &Entrant, number: u64, answer: Result<(), Code>) -> Vec<T> {
         let key = entrant.key();
         match self.producers.get(&key) {
             Some(Admission::Asked { number: asked, .. }) if *asked == number => {}
@@ -119,14 +158,14 @@ impl<T> Admissions<T> {
     }
 
     /// The transaction of a producer ends here. Returns the batches that have waited for the coordinator: it has to be asked again for them.
-    pub(super) fn end(&mut self, producer_id: i64) -> Vec<T> {
+    fn end(&mut self, producer_id: i64) -> Vec<T> {
         let all = (producer_id, i16::MIN, i32::MIN)..=(producer_id, i16::MAX, i32::MAX);
         let ended = self.producers.extract_if(all, |_, _| true);
         ended.flat_map(|(_, admission)| waiting(Some(admission))).collect()
     }
 
     /// Forgets all, since the role of the replica changes. Returns the batches that have waited.
-    pub(super) fn clear(&mut self) -> Vec<T> {
+    fn clear(&mut self) -> Vec<T> {
         let all = std::mem::take(&mut self.producers);
         all.into_values().flat_map(|admission| waiting(Some(admission))).collect()
     }

@@ -15,13 +15,13 @@ use crate::sync::Mutex;
 use crate::threads::Threads;
 use bytes::Bytes;
 use loglane::{Config, Durability, Engine, EngineOptions, HighWatermark, Offset, SettingsChange};
-use loglane_protocol::Message;
 use loglane_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use loglane_protocol::messages::register_broker_record::BrokerEndpoint;
 use loglane_protocol::messages::{
     AlterPartitionRequest, ConfigRecord, FeatureLevelRecord, FetchRequest, FetchResponse,
     MetadataRecord, PartitionChangeRecord, RegisterBrokerRecord,
 };
+use loglane_protocol::{Message, ResponseError as Code};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
@@ -159,7 +159,9 @@ impl Broker {
         let last_run = LastRun::recover(&dirs, &node(), &end).unwrap();
         dirs[0].engine.join_cluster(&node().cluster, 3, 42).unwrap();
         let defaults = Options::new("").topic_defaults;
-        let replicas = Replicas::new(dirs, &node(), 42, &image, &defaults, LONG);
+        let threads = Threads::new(|why| unreachable!("a thread ended: {why}"));
+        let disk = Arc::new(Pool::new(&threads));
+        let replicas = Replicas::new(dirs, &node(), 42, &image, &defaults, LONG, &disk);
         let replication = Replication {
             node: node(),
             broker_epoch: 42,
@@ -169,7 +171,6 @@ impl Broker {
             throttle: Throttle::of_follower(3),
             end: end.clone(),
         };
-        let threads = Threads::new(|why| unreachable!("a thread ended: {why}"));
         let fetchers = Fetchers::new(&Arc::new(replication), &threads);
         let ((alter, altered), (assign, assigned)) = (channel(), channel());
         let ask: Ask = Box::new(move |request, then| {

@@ -1,4 +1,6 @@
-//! The replicas that this broker has, with the roles that the cluster's metadata gives them.
+//! The replicas that this broker has, with the roles that the cluster's metadata gives them (Kafka: `ReplicaManager`).
+//!
+//! The replicas of a single broker are *sole* replicas. Each is made when it is first used, and leads for good with an ISR of one.
 //!
 //! ```text
 //! image ─▶ roles ─▶ Replica ─┬ leads ── api: producers, consumers and followers ask it
@@ -9,6 +11,7 @@
 //! | file | what |
 //! |---|---|
 //! | `replica.rs` | one replica, and its locks |
+//! | `opening.rs` | how requests get a replica whose log is not open |
 //! | `leading.rs` | what a leader knows of the other replicas |
 //! | `waiting.rs` | requests that wait for them |
 //! | `admission.rs` | producers of transactions that their coordinator has let in |
@@ -27,6 +30,7 @@ mod faults;
 mod health;
 mod leading;
 mod logs;
+mod opening;
 mod repair;
 mod replica;
 mod roles;
@@ -48,13 +52,13 @@ use super::throttle::Throttle;
 use super::{Dir, End, Fault, Image, LastRun, Node, Published};
 use crate::collections::HashMap;
 use crate::configs::Defaults;
+use crate::pool::Pool;
 use crate::runtime;
 use crate::sync::RwLock;
-use crate::topics::TopicKey;
 use asking::Neighbours;
-use loglane::Uuid;
-use loglane_protocol::ResponseError as Code;
+use loglane::{Engine, Uuid};
 use loglane_protocol::messages::BrokerId;
+use opening::Openings;
 use roles::Roles;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -63,6 +67,23 @@ use std::time::Duration;
 /// Replicas are looked at this often when nothing happens.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
+/// The replicas of a topic that are in use, by the numbers of their partitions.
+type Slots = Vec<Option<Arc<Replica>>>;
+
+/// The slots of each topic, by its key.
+type Table = HashMap<Uuid, Arc<Slots>>;
+
+/// Adds a replica, unless its partition has one. Returns the one that it has now.
+fn insert(table: &mut Table, replica: Arc<Replica>) -> Arc<Replica> {
+    let slots = Arc::make_mut(table.entry(replica.topic_id).or_default());
+    let at = replica.number.unsigned_abs() as usize;
+    slots.resize(slots.len().max(at + 1), None);
+    match slots.get_mut(at) {
+        Some(slot) => Arc::clone(slot.get_or_insert(replica)),
+        None => replica,
+    }
+}
+
 pub(crate) struct Replicas {
     pub(crate) dirs: Vec<Arc<Dir>>,
     /// `replica.lag.time.max.ms`.
@@ -70,7 +91,12 @@ pub(crate) struct Replicas {
     /// What topics have without settings of their own.
     defaults: Defaults,
     neighbours: Arc<Neighbours>,
-    all: RwLock<HashMap<(Uuid, i32), Arc<Replica>>>,
+    all: RwLock<Table>,
+    /// No other broker has a replica, and none ever will.
+    is_sole: bool,
+    /// Opens logs for requests.
+    disk: Arc<Pool>,
+    openings: Openings,
     has_applied: AtomicBool,
     /// How often replicas have got their roles.
     version: AtomicU64,
@@ -86,27 +112,51 @@ impl Replicas {
         image: &Arc<Published>,
         defaults: &Defaults,
         lag_max: Duration,
+        disk: &Arc<Pool>,
     ) -> Arc<Replicas> {
-        let (me, image) = ((BrokerId(node.id), broker_epoch), Arc::clone(image));
-        let neighbours = Arc::new(Neighbours {
-            me,
-            image,
-            controller: OnceLock::new(),
-            next: Default::default(),
-        });
-        let defaults = defaults.clone();
-        let (all, has_applied) = (RwLock::default(), AtomicBool::new(false));
-        let throttle = Throttle::of_leader(node.id);
+        let replicas = Replicas::empty(dirs, (BrokerId(node.id), broker_epoch), image, disk);
+        Arc::new(Replicas { lag_max, defaults: defaults.clone(), ..replicas })
+    }
+
+    /// Those of a single broker. It has a replica of each partition in the image.
+    pub(crate) fn sole(
+        engine: &Arc<Engine>,
+        id: i32,
+        image: &Arc<Published>,
+        disk: &Arc<Pool>,
+    ) -> Arc<Replicas> {
+        let dirs = vec![Dir::new(Uuid::nil(), engine, false)];
         Arc::new(Replicas {
-            dirs,
-            lag_max,
-            defaults,
-            neighbours,
-            all,
-            has_applied,
-            version: AtomicU64::new(0),
-            throttle,
+            is_sole: true,
+            ..Replicas::empty(dirs, (BrokerId(id), 0), image, disk)
         })
+    }
+
+    fn empty(
+        dirs: Vec<Arc<Dir>>,
+        me: (BrokerId, i64),
+        image: &Arc<Published>,
+        disk: &Arc<Pool>,
+    ) -> Replicas {
+        let (image, controller) = (Arc::clone(image), OnceLock::new());
+        Replicas {
+            dirs,
+            lag_max: Duration::ZERO,
+            defaults: Defaults::default(),
+            neighbours: Arc::new(Neighbours { me, image, controller, next: Default::default() }),
+            all: RwLock::default(),
+            is_sole: false,
+            disk: Arc::clone(disk),
+            openings: Openings::default(),
+            has_applied: AtomicBool::new(false),
+            version: AtomicU64::new(0),
+            throttle: Throttle::of_leader(me.0.0),
+        }
+    }
+
+    /// Whether this broker leads all partitions for good, so that no other one ever takes over or has to be fenced.
+    pub(crate) fn are_sole(&self) -> bool {
+        self.is_sole
     }
 
     /// Gives replicas their roles until the member ends. The image has to be whole: what it does not have is not part of the cluster.
@@ -169,11 +219,26 @@ impl Replicas {
     }
 
     pub(crate) fn get(&self, topic: &Uuid, number: i32) -> Option<Arc<Replica>> {
-        self.all.read().get(&(*topic, number)).cloned()
+        self.all.read().get(topic)?.get(usize::try_from(number).ok()?)?.clone()
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Replica>> {
-        self.all.read().values().cloned().collect()
+        self.all.read().values().flat_map(|slots| slots.iter().flatten()).cloned().collect()
+    }
+
+    fn remove(&self, replica: &Replica) {
+        let mut all = self.all.write();
+        let Some(slots) = all.get_mut(&replica.topic_id).map(Arc::make_mut) else { return };
+        slots.get_mut(replica.number.unsigned_abs() as usize).map(Option::take);
+        while slots.pop_if(|last| last.is_none()).is_some() {}
+        if slots.is_empty() {
+            all.remove(&replica.topic_id);
+        }
+    }
+
+    /// Lets go of the sole replicas of a topic that has left the image.
+    pub(crate) fn forget(&self, topic: &Topic) {
+        let _slots = self.all.write().remove(&topic.key);
     }
 
     /// Whether administrators have limited how fast others copy a replica that are not in sync.
@@ -188,30 +253,5 @@ impl Replicas {
             self.throttle.use_up(usize::try_from(bytes).unwrap_or(usize::MAX));
         }
         may_send
-    }
-
-    /// A partition that this broker leads. `epoch` is that of the leader as the client knows it, or −1.
-    pub(crate) fn led(
-        &self,
-        key: TopicKey<'_>,
-        number: i32,
-        epoch: i32,
-    ) -> Result<Arc<Replica>, Code> {
-        let replica = self.find(key, number)?;
-        replica.leads(epoch).map(|_| replica)
-    }
-
-    /// A partition of which this broker has a replica.
-    pub(crate) fn find(&self, key: TopicKey<'_>, number: i32) -> Result<Arc<Replica>, Code> {
-        let image = self.neighbours.image.load();
-        let (topic, missing) = match key {
-            TopicKey::Name(name) => (image.topics.by_name(name), Code::UnknownTopicOrPartition),
-            TopicKey::Id(id) => (image.topics.by_id(&id), Code::UnknownTopicId),
-        };
-        let topic: &Topic = topic.ok_or(missing)?;
-        if !topic.partitions.contains_key(&number) {
-            return Err(Code::UnknownTopicOrPartition);
-        }
-        self.get(&topic.id, number).ok_or(Code::NotLeaderOrFollower)
     }
 }

@@ -9,7 +9,7 @@ use loglane_protocol::messages::BrokerId;
 
 impl Replica {
     pub(crate) fn fetch_mode(&self) -> FetchMode {
-        self.health.lock().fetch_mode()
+        self.health().fetch_mode()
     }
 
     /// Truncates the damaged part of the log, which the leader of this epoch has. Nothing happens if the replica has another leader
@@ -46,14 +46,14 @@ impl Replica {
         change: impl FnOnce(&loglane::Partition) -> Result<Option<loglane::DamageTruncation>>,
     ) -> Result<()> {
         let repaired = self.while_following(epoch, |log| {
-            let mut health = self.health.lock();
+            let mut health = self.health();
             let FetchMode::Probe(offset) = health.fetch_mode() else { return Ok(()) };
             // First of all, so that the replica does not go online when the damage is gone.
             health.truncated(None, Some(offset));
             drop(health);
             let truncation = change(log)?;
             let damage = log.first_damage().map(|damage| damage.offset);
-            self.health.lock().truncated(truncation, damage);
+            self.health().truncated(truncation, damage);
             Ok(())
         });
         repaired.unwrap_or(Ok(()))
@@ -61,16 +61,20 @@ impl Replica {
 
     /// The follower has appended a leader's response. It has caught up if it has reached the leader's high watermark.
     pub(crate) fn copied(&self, has_caught_up: bool, has_gap: bool) {
-        self.health.lock().copied(has_caught_up, has_gap);
+        self.health().copied(has_caught_up, has_gap);
     }
 
     /// Another replica fetches from this one as from the leader of `leader_epoch`, whether or not it is served.
     pub(crate) fn note_log_end(&self, of: BrokerId, leader_epoch: i32, end: LogEnd) {
-        self.health.lock().fetched(of, leader_epoch, end);
+        self.health().fetched(of, leader_epoch, end);
     }
 
     /// What a reader gets whose fetch from this offset has found damage, and the offset behind the damage.
     pub(crate) fn at_damage(&self, offset: Offset) -> (AtDamage, Offset) {
+        if self.is_sole() {
+            // Nothing can repair it, and nobody is to miss that records are lost.
+            return (AtDamage::Refuse, offset);
+        }
         let Some(first) = self.log.first_damage().filter(|first| first.offset <= offset) else {
             // Records of an old message format are whole, and the same in all replicas.
             let is_known = self.log.first_damage().is_none();
@@ -78,7 +82,7 @@ impl Replica {
         };
         let ranges = self.log.damaged_ranges().into_iter().chain([first]);
         let around = ranges.filter(|range| range.offset <= offset && offset < range.next_offset);
-        match (self.health.lock().at_damage(offset), around.map(|range| range.next_offset).max()) {
+        match (self.health().at_damage(offset), around.map(|range| range.next_offset).max()) {
             (AtDamage::Skip, None) => (AtDamage::Refuse, offset),
             (answer, behind) => (answer, behind.unwrap_or(offset)),
         }

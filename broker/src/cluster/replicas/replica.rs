@@ -1,37 +1,49 @@
-//! One replica: its log, and what this broker does with it.
+//! One replica: its log, and what this broker does with it (Kafka: `kafka.cluster.Partition`).
 //!
-//! A replica has four locks. `changing` is held while its role changes, and while a follower appends or cuts, so that an answer of an old leader
+//! A replica has three locks. `changing` is held while its role changes, and while a follower appends or cuts, so that an answer of an old leader
 //! never reaches the log of a new one. Whoever holds it may wait for the disk. `state` is held for moments, so that event loops can use it.
-//! `changing` comes first. `admissions` is held while records or the marker of a transaction are handed to the log, which keeps their order.
-//! `health` is held for moments, and comes last.
+//! `changing` comes first. `health` is held for moments, and comes last.
+//!
+//! A sole replica takes none of them. Its ISR is itself and never changes, so its records are committed as soon as they are on its disk.
 
 #![forbid(unsafe_code)]
 
-use super::admission::{Admissions, Entrant, Entry};
+use super::admission::Guards;
 use super::asking::{Neighbours, ask};
 use super::health::Health;
 use super::leading::{Answered, Assignment, Fetched, Leading, Wanted};
 use super::waiting::{Then, Waiting};
 use crate::cluster::Dir;
+use crate::cluster::image::Topic;
 use crate::runtime;
 use crate::sync::{Mutex, MutexGuard};
 use loglane::{LeaderEpoch, Offset, Partition, Uuid};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::{BrokerId, TopicName};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 pub(crate) struct Replica {
     pub(crate) topic: TopicName,
+    /// [`Topic::key`].
     pub(crate) topic_id: Uuid,
     pub(crate) number: i32,
     pub(crate) log: Partition,
     pub(crate) dir: Arc<Dir>,
     pub(super) neighbours: Arc<Neighbours>,
-    pub(super) health: Mutex<Health>,
+    /// The producers that may append records of a transaction.
+    pub(crate) guards: Guards,
+    /// The leader epoch of a sole replica, which never changes.
+    sole_epoch: Option<i32>,
+    /// It is made when it is first needed, so that sole replicas take no memory for it.
+    replication: OnceLock<Box<Replication>>,
+}
+
+#[derive(Default)]
+struct Replication {
     changing: Mutex<()>,
     state: Mutex<State>,
-    admissions: Mutex<Admissions<Then>>,
+    health: Mutex<Health>,
 }
 
 #[derive(Default)]
@@ -78,13 +90,19 @@ impl Role {
 
     /// The epoch of the leader, if the replica has a role. `asked` is the epoch that a client knows, or −1.
     fn checked_epoch(&self, asked: i32) -> Result<i32, Code> {
-        let epoch = self.epoch();
         match self {
             Role::Unknown | Role::Gone => Err(Code::NotLeaderOrFollower),
-            _ if asked >= 0 && asked < epoch => Err(Code::FencedLeaderEpoch),
-            _ if asked > epoch => Err(Code::UnknownLeaderEpoch),
-            _ => Ok(epoch),
+            _ => check_epoch(self.epoch(), asked),
         }
+    }
+}
+
+/// Compares the leader epoch that a client knows, or −1, with the present one.
+fn check_epoch(epoch: i32, asked: i32) -> Result<i32, Code> {
+    match asked {
+        0.. if asked < epoch => Err(Code::FencedLeaderEpoch),
+        _ if asked > epoch => Err(Code::UnknownLeaderEpoch),
+        _ => Ok(epoch),
     }
 }
 
@@ -113,23 +131,43 @@ impl Replica {
         neighbours: &Arc<Neighbours>,
     ) -> Replica {
         let neighbours = Arc::clone(neighbours);
-        let (health, changing, state, admissions) = Default::default();
-        Replica {
-            topic,
-            topic_id,
-            number,
-            log,
-            dir,
-            neighbours,
-            health,
-            changing,
-            state,
-            admissions,
+        let (guards, sole_epoch, replication) = Default::default();
+        Replica { topic, topic_id, number, log, dir, neighbours, guards, sole_epoch, replication }
+    }
+
+    /// Opens the only replica of a partition. It goes on in the last leader epoch of its log.
+    pub(super) fn open_sole(
+        topic: &Topic,
+        number: i32,
+        dir: Arc<Dir>,
+        neighbours: &Arc<Neighbours>,
+    ) -> loglane::Result<Replica> {
+        let log = dir.engine.partition(&topic.name, number.unsigned_abs())?;
+        // Consumers may see only what is on disk. That holds for records of an earlier start too.
+        if log.durable_offset() < log.log_end_offset() {
+            log.flush()?;
         }
+        log.set_high_watermark(log.durable_offset());
+        let sole_epoch = Some(log.leader_epoch().map_or(0, |epoch| epoch.0));
+        let replica = Replica::new(topic.name.clone(), topic.key, number, log, dir, neighbours);
+        Ok(Replica { sole_epoch, ..replica })
+    }
+
+    /// Whether the partition has no other replica, and never gets one.
+    pub(crate) fn is_sole(&self) -> bool {
+        self.sole_epoch.is_some()
+    }
+
+    fn replication(&self) -> &Replication {
+        self.replication.get_or_init(Box::default)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
+        self.replication().state.lock()
+    }
+
+    pub(super) fn health(&self) -> MutexGuard<'_, Health> {
+        self.replication().health.lock()
     }
 
     /// Does something with the log while this broker follows in this leader epoch. `None` if it does not any more. A change of the role waits
@@ -139,13 +177,16 @@ impl Replica {
         epoch: i32,
         work: impl FnOnce(&Partition) -> T,
     ) -> Option<T> {
-        let _changing = self.changing.lock();
+        let _changing = self.replication().changing.lock();
         let follows = matches!(self.state().role, Role::Following { epoch: now } if now == epoch);
         follows.then(|| work(&self.log))
     }
 
     /// The epoch in which this broker leads. `asked` is the one that the client knows, or −1.
     pub(crate) fn leads(&self, asked: i32) -> Result<i32, Code> {
+        if let Some(epoch) = self.sole_epoch {
+            return check_epoch(epoch, asked);
+        }
         let state = self.state();
         let epoch = state.role.checked_epoch(asked)?;
         matches!(state.role, Role::Leading(_)).then_some(epoch).ok_or(Code::NotLeaderOrFollower)
@@ -153,9 +194,12 @@ impl Replica {
 
     /// Does the same as [`Replica::leads`], but also if this broker follows with a replica that has no fault.
     pub(crate) fn leads_or_follows(&self, asked: i32) -> Result<i32, Code> {
+        if let Some(epoch) = self.sole_epoch {
+            return check_epoch(epoch, asked);
+        }
         let state = self.state();
         let epoch = state.role.checked_epoch(asked)?;
-        let may_serve = matches!(state.role, Role::Leading(_)) || self.health.lock().is_healthy();
+        let may_serve = matches!(state.role, Role::Leading(_)) || self.health().is_healthy();
         may_serve.then_some(epoch).ok_or(Code::NotLeaderOrFollower)
     }
 
@@ -176,6 +220,9 @@ impl Replica {
 
     /// The epoch to append records with. Producers that want all replicas to have them are refused if too few are in sync.
     pub(crate) fn may_append(&self, wants_all: bool) -> Result<LeaderEpoch, Code> {
+        if let Some(epoch) = self.sole_epoch {
+            return Ok(LeaderEpoch(epoch));
+        }
         match &self.state().role {
             Role::Leading(leading) if wants_all && !leading.has_enough() => {
                 Err(Code::NotEnoughReplicas)
@@ -185,46 +232,6 @@ impl Replica {
         }
     }
 
-    /// Has `then` append a batch of a transaction when the coordinator has let its producer in. Records that `then` hands to the log are before the
-    /// marker that ends the transaction. It must not wait. If a number is returned, the coordinator has to be asked, and its answer goes with
-    /// this number to [`Replica::entered`].
-    pub(crate) fn enter(&self, entrant: &Entrant, then: Then) -> Option<u64> {
-        let mut admissions = self.admissions.lock();
-        match admissions.enter(entrant, then) {
-            Entry::Now(then, answer) => then(answer),
-            Entry::Ask(number) => return Some(number),
-            Entry::Wait => {}
-        }
-        None
-    }
-
-    /// The coordinator has answered whether a producer may write records of its transaction here.
-    pub(crate) fn entered(&self, entrant: &Entrant, number: u64, answer: Result<(), Code>) {
-        let mut admissions = self.admissions.lock();
-        let waiting = admissions.answered(entrant, number, answer);
-        waiting.into_iter().for_each(|then| then(answer));
-    }
-
-    /// Ends the transaction of a producer by a marker, which `append` hands to the log. Later batches have to ask the coordinator again.
-    pub(crate) fn end_transaction<T>(
-        &self,
-        producer_id: i64,
-        append: impl FnOnce(&Partition) -> T,
-    ) -> T {
-        let mut admissions = self.admissions.lock();
-        let late = admissions.end(producer_id);
-        let appended = append(&self.log);
-        drop(admissions);
-        late.into_iter().for_each(|then| then(Err(Code::CoordinatorNotAvailable)));
-        appended
-    }
-
-    /// The leader has changed. What the coordinators have told counts no more, since the next leader writes the markers.
-    fn forget_entrants(&self) {
-        let waiting = self.admissions.lock().clear();
-        waiting.into_iter().for_each(|then| then(Err(Code::NotLeaderOrFollower)));
-    }
-
     /// Records that were appended in this epoch, up to `end`, are on disk here. Calls `then` at once, or with a time when all replicas in sync
     /// have them, too, and at this time at the latest.
     pub(crate) fn when_committed(
@@ -232,8 +239,13 @@ impl Replica {
         epoch: LeaderEpoch,
         end: i64,
         until: Option<Instant>,
-        then: Then,
+        then: impl FnOnce(Result<(), Code>) + Send + 'static,
     ) {
+        if self.is_sole() {
+            self.log.set_high_watermark(Offset(end));
+            return then(Ok(()));
+        }
+        let then: Then = Box::new(then);
         let mut state = self.state();
         let mut news = News::default();
         match (&state.role, until) {
@@ -251,6 +263,9 @@ impl Replica {
 
     /// The records below `start` are deleted here. Calls `then` when all followers at work have deleted them too, or at the time `until`.
     pub(crate) fn when_deleted(self: &Arc<Replica>, start: i64, until: Instant, then: Then) {
+        if self.is_sole() {
+            return then(Ok(()));
+        }
         let mut state = self.state();
         let mut news = News::default();
         match state.role {
@@ -270,6 +285,10 @@ impl Replica {
         start: i64,
         offset: i64,
     ) -> Result<(), Code> {
+        if self.is_sole() {
+            // Any leader answers so to a broker that has no replica.
+            return Err(Code::UnknownLeaderEpoch);
+        }
         let log_end = self.log.log_end_offset().0;
         if !(self.log.log_start_offset().0..=log_end).contains(&offset) {
             // It is told when it reads.
@@ -383,7 +402,7 @@ impl Replica {
     /// # Errors
     /// If the epoch cannot be noted.
     pub(super) fn lead(self: &Arc<Replica>, now: Assignment) -> loglane::Result<()> {
-        let _changing = self.changing.lock();
+        let _changing = self.replication().changing.lock();
         let mut news = News::default();
         let mut state = self.state();
         if state.role.epoch() > now.epoch {
@@ -415,7 +434,7 @@ impl Replica {
 
     /// The metadata has another broker lead, or none. True if this is news.
     pub(super) fn follow(&self, epoch: i32) -> bool {
-        let _changing = self.changing.lock();
+        let _changing = self.replication().changing.lock();
         let mut state = self.state();
         if state.role.epoch() >= epoch {
             return false;
@@ -428,19 +447,19 @@ impl Replica {
         // Records of the last leader may be on their way too, and the first fetch has to name the end behind them. If the log has failed, that
         // fetch finds out.
         let _ = self.log.flush();
-        self.forget_entrants();
+        self.guards.clear();
         waiting.into_iter().for_each(|then| then(Err(Code::NotLeaderOrFollower)));
         true
     }
 
     /// This broker does not have the replica any more.
     pub(super) fn leave(&self) {
-        let _changing = self.changing.lock();
+        let _changing = self.replication().changing.lock();
         let mut state = self.state();
         state.role = Role::Gone;
         let waiting = state.take_waiting();
         drop(state);
-        self.forget_entrants();
+        self.guards.clear();
         waiting.into_iter().for_each(|then| then(Err(Code::NotLeaderOrFollower)));
     }
 }

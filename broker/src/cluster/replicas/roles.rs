@@ -177,7 +177,7 @@ impl<'a> Roles<'a> {
     fn close(&self, replica: &Replica) {
         self.fetchers.forget(&replica.topic_id, replica.number);
         replica.leave();
-        self.replicas.all.write().remove(&(replica.topic_id, replica.number));
+        self.replicas.remove(replica);
     }
 
     fn apply_topic(
@@ -242,7 +242,7 @@ impl<'a> Roles<'a> {
         me: BrokerId,
     ) -> loglane::Result<()> {
         let (place, epoch) = ((&replica.topic_id, replica.number), partition.leader_epoch);
-        let is_incomplete = replica.health.lock().is_incomplete();
+        let is_incomplete = replica.health().is_incomplete();
         let is_misplaced = partition.directory_of(me).is_some_and(|dir| dir != replica.dir.id);
         if is_incomplete || is_misplaced || self.watch.is_full(&replica.dir.id) {
             self.watch.add((replica.topic_id, replica.number));
@@ -309,9 +309,8 @@ impl<'a> Roles<'a> {
         }
         let (name, neighbours) = (topic.name.clone(), &self.replicas.neighbours);
         let replica = Arc::new(Replica::new(name, topic.id, number, log, dir, neighbours));
-        *replica.health.lock() = health;
-        self.replicas.all.write().insert(key, Arc::clone(&replica));
-        Ok(replica)
+        *replica.health() = health;
+        Ok(super::insert(&mut self.replicas.all.write(), replica))
     }
 }
 

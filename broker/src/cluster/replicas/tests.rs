@@ -7,9 +7,9 @@ use super::leading::Assignment;
 use super::waiting::Then;
 use super::*;
 use crate::cluster::Dir;
-use loglane::Engine;
 use loglane::format::{BatchBuilder, Codec, stamp};
 use loglane::{AppendOptions, Config, Durability, HighWatermark, LeaderEpoch, Offset};
+use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use loglane_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, TopicName};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -194,12 +194,14 @@ fn a_batch_that_waits_for_a_coordinator_is_refused_when_another_broker_leads() {
     let entrant =
         Entrant { producer_id, producer_epoch, leader_epoch, sequence: 0, counts_on: false };
     let (tell, told) = channel();
-    let number =
-        cluster.replica.enter(&entrant, Box::new(move |entered| tell.send(entered).unwrap()));
+    let number = cluster
+        .replica
+        .guards
+        .enter(&entrant, Box::new(move |entered| tell.send(entered).unwrap()));
     assert!(told.try_recv().is_err());
     assert!(cluster.replica.follow(5));
     assert_eq!(told.try_recv(), Ok(Err(Code::NotLeaderOrFollower)));
     // The answer comes too late.
-    cluster.replica.entered(&entrant, number.unwrap(), Ok(()));
+    cluster.replica.guards.entered(&entrant, number.unwrap(), Ok(()));
     assert!(told.try_recv().is_err());
 }

@@ -147,7 +147,7 @@ impl Told {
         let damage = log.first_damage();
         let epoch = log.leader_epoch().map_or(-1, |epoch| epoch.0);
         let own = LogEnd { epoch, offset: log.log_end_offset().0 };
-        let mut health = replica.health.lock();
+        let mut health = replica.health();
         health.update(damage.as_ref().map(|damage| damage.offset), is_full, now);
         let recovery = health.recover(own);
         let (wants_offline, is_healthy) = (health.wants_offline(), health.is_healthy());

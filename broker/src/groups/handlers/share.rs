@@ -247,7 +247,7 @@ impl ShardContext<'_> {
         is_meant: impl Fn(&Uuid, &str) -> bool,
         done: impl FnOnce(Result<BTreeMap<Uuid, Result<(), Code>>, Refusal>) + Send + 'static,
     ) {
-        let (later, topics) = (self.later(id, persister), Arc::clone(&self.context.topics));
+        let (later, topics) = (self.later(id, persister), self.context.topics.clone());
         let begin = |group: &mut ShareGroup, _: &GroupContext<'_>| {
             must_be_empty(group).map(|()| group.begin_deleting(is_meant))
         };

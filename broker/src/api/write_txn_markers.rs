@@ -1,87 +1,30 @@
-//! DescribeProducers and WriteTxnMarkers: what partitions know of their producers.
+//! WriteTxnMarkers: ends transactions in partitions that this broker leads. Coordinators send it, and clients to end a transaction that hangs.
 
 #![forbid(unsafe_code)]
 
 use super::Api;
 use super::Responder;
 use crate::broker::Broker;
-use crate::error::code_of;
 use crate::gather::Gather;
 use crate::internal::OFFSETS;
 use crate::security::{Access, Operation};
 use crate::topics::{Topic, TopicKey};
-use loglane::{Partition, TransactionMarker, TransactionOutcome};
+use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::ResponseError as Code;
-use loglane_protocol::messages::describe_producers_response::{
-    PartitionResponse, ProducerState, TopicResponse,
-};
 use loglane_protocol::messages::write_txn_markers_request::WritableTxnMarker;
 use loglane_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
-use loglane_protocol::messages::{
-    ApiKey, DescribeProducersRequest, DescribeProducersResponse, TopicName, WriteTxnMarkersRequest,
-    WriteTxnMarkersResponse,
-};
+use loglane_protocol::messages::{ApiKey, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use std::sync::Arc;
 
-pub(super) const APIS: &[Api] = &[
-    Api::new::<DescribeProducersRequest>(ApiKey::DescribeProducers, |broker, request, answer| {
-        let access = request.access(broker);
-        let (broker, request) =
-            (Arc::clone(broker), request.read_asking::<DescribeProducersRequest>()?);
-        Arc::clone(&broker).disk.run(move || {
-            answer.send(&describe(&access, request, |topic, number| {
-                let topic = broker.topics.find(TopicKey::Name(topic))?;
-                broker.topics.partition(&topic, number)
-            }));
-        });
-        Ok(())
-    }),
-    // Coordinators of a cluster send it, and clients to end a transaction that hangs.
-    Api::new::<WriteTxnMarkersRequest>(ApiKey::WriteTxnMarkers, |broker, request, answer| {
+pub(super) const APIS: &[Api] =
+    &[Api::new::<WriteTxnMarkersRequest>(ApiKey::WriteTxnMarkers, |broker, request, answer| {
         let access = request.access(broker);
         let (broker, request) = (Arc::clone(broker), request.read::<WriteTxnMarkersRequest>()?);
         write_markers(&broker, may_mark(&access), request, answer);
         Ok(())
-    }),
-];
-
-/// Describes the producers of partitions that `find` gives.
-pub(super) fn describe(
-    access: &Access,
-    request: DescribeProducersRequest,
-    find: impl Fn(&TopicName, i32) -> Result<Partition, Code>,
-) -> DescribeProducersResponse {
-    let topics = request.topics.into_iter().map(|topic| {
-        let partitions = topic.partition_indexes.iter().map(|number| {
-            let response = PartitionResponse::default().with_partition_index(*number);
-            let may_read = access.topic(Operation::Read, &topic.name);
-            let partition = may_read.and_then(|()| find(&topic.name, *number));
-            match partition.and_then(|partition| producers(&partition)) {
-                Ok(producers) => response.with_active_producers(producers),
-                Err(code) => response.with_error_code(code.code()),
-            }
-        });
-        let partitions = partitions.collect();
-        TopicResponse::default().with_name(topic.name).with_partitions(partitions)
-    });
-    DescribeProducersResponse::default().with_topics(topics.collect())
-}
-
-fn producers(partition: &Partition) -> Result<Vec<ProducerState>, Code> {
-    let producers = partition.producers().map_err(|error| code_of(&error))?;
-    let states = producers.iter().map(|producer| {
-        ProducerState::default()
-            .with_producer_id(producer.producer_id.into())
-            .with_producer_epoch(producer.producer_epoch.into())
-            .with_last_sequence(producer.last_sequence)
-            .with_last_timestamp(producer.timestamp)
-            .with_coordinator_epoch(producer.coordinator_epoch)
-            .with_current_txn_start_offset(producer.transaction_first_offset)
-    });
-    Ok(states.collect())
-}
+    })];
 
 /// The response, for which `written` tells what became of each marker in each partition, in the order of the request.
 fn respond(
@@ -157,8 +100,6 @@ fn mark(
             }
             done(end.map(drop).map_err(|why| why.code()));
         }),
-        // Kafka's coordinators know no other code for a topic that has just gone.
-        Err(Code::UnknownTopicId) => done(Err(Code::UnknownTopicOrPartition)),
         Err(code) => done(Err(code)),
     });
 }

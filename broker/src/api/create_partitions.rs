@@ -1,0 +1,93 @@
+//! CreatePartitions: gives a topic more partitions.
+
+#![forbid(unsafe_code)]
+
+use super::Api;
+use super::topics::{PARTITIONS_MAX, check_replicas};
+use crate::broker::Broker;
+use crate::error::{Refused, described};
+use crate::net::Responder;
+use crate::security::{Access, Operation};
+use crate::topics::TopicKey;
+use loglane_protocol::ResponseError as Code;
+use loglane_protocol::StrBytes;
+use loglane_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use loglane_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
+use loglane_protocol::messages::{ApiKey, CreatePartitionsRequest, CreatePartitionsResponse};
+use std::sync::Arc;
+
+pub(super) const APIS: &[Api] =
+    &[Api::new::<CreatePartitionsRequest>(ApiKey::CreatePartitions, |broker, request, answer| {
+        create(broker, request.access(broker), request.read()?, answer);
+        Ok(())
+    })];
+
+fn create(
+    broker: &Arc<Broker>,
+    access: Access,
+    request: CreatePartitionsRequest,
+    answer: Responder,
+) {
+    let broker = Arc::clone(broker);
+    Arc::clone(&broker).admin.run(move || {
+        let results = request.topics.iter().map(|topic| {
+            let result = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
+            match create_some(&broker, &access, topic, request.validate_only) {
+                Ok(()) => result,
+                Err((code, message)) => result
+                    .with_error_code(code.code())
+                    .with_error_message(message.map(StrBytes::from_string)),
+            }
+        });
+        answer.send(&CreatePartitionsResponse::default().with_results(results.collect()));
+    });
+}
+
+fn create_some(
+    broker: &Broker,
+    access: &Access,
+    topic: &CreatePartitionsTopic,
+    validate_only: bool,
+) -> Result<(), Refused> {
+    let refuse = |code, message: String| Err((code, Some(message)));
+    let found = broker.topics.find_allowed(access, Operation::Alter, TopicKey::Name(&topic.name));
+    let found = found.map_err(|code| (code, None))?;
+    let (now, wanted) = (found.count(), topic.count);
+    if wanted == now {
+        return refuse(Code::InvalidPartitions, format!("Topic already has {now} partition(s)."));
+    }
+    if wanted < now {
+        let message = format!(
+            "The topic {} currently has {now} partition(s); {wanted} would not be an increase.",
+            topic.name.as_str()
+        );
+        return refuse(Code::InvalidPartitions, message);
+    }
+    if found.is_internal() {
+        let message = "Groups and transactions are looked for by this number of partitions: with another one \
+                       they would not be found any more.";
+        return refuse(Code::InvalidPartitions, message.to_owned());
+    }
+    let more = usize::try_from(wanted - now).unwrap_or(usize::MAX);
+    if let Some(assignments) = &topic.assignments {
+        if assignments.len() != more {
+            let message = format!(
+                "Attempted to add {more} additional partition(s), but only {} assignment(s) were specified.",
+                assignments.len()
+            );
+            return refuse(Code::InvalidReplicaAssignment, message);
+        }
+        assignments.iter().try_for_each(|one| check_replicas(broker, &one.broker_ids))?;
+    }
+    if more > PARTITIONS_MAX {
+        let message = "Excessively large number of partitions per request.".to_owned();
+        return refuse(Code::PolicyViolation, message);
+    }
+    match validate_only {
+        true => Ok(()),
+        false => broker
+            .local()
+            .and_then(|local| local.grow(&found, wanted.unsigned_abs()))
+            .map_err(described),
+    }
+}
