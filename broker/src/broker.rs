@@ -4,16 +4,11 @@
 
 use crate::context::Context;
 use crate::endpoint::Endpoint;
-use crate::error::code_of;
 use crate::groups::Groups;
-use crate::internal;
 use crate::jobs::Jobs;
 use crate::security::Security;
 use crate::shares::Shares;
-use crate::topics::{LocalTopics, Topic};
 use crate::transactions::Transactions;
-use loglane::SettingsChange;
-use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::TopicName;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -25,7 +20,7 @@ pub(crate) struct Broker {
     pub(crate) transactions: Arc<Transactions>,
     pub(crate) shares: Arc<Shares>,
     /// Makes and deletes topics. This takes so long that the work of `jobs` must not wait for it.
-    pub(crate) admin: Jobs,
+    pub(crate) admin: Arc<Jobs>,
     pub(crate) security: Arc<Security>,
     /// The cluster's id.
     pub(crate) cluster_id: String,
@@ -57,26 +52,5 @@ impl Broker {
         self.shares.persister.load();
         self.shares.follow_topics();
         deleted.iter().for_each(|name| self.topic_deleted(name));
-    }
-
-    /// Makes a topic with the broker's defaults, for a client that has asked for it. An event loop must not call this, since it waits for the
-    /// disk.
-    pub(crate) fn make_topic(&self, name: &str) -> Result<Arc<Topic>, Code> {
-        match name {
-            internal::OFFSETS => return self.groups.make_topic(),
-            internal::TRANSACTIONS => return self.transactions.make_topic(),
-            internal::SHARE_GROUPS => return self.shares.persister.make_topic(),
-            _ => {}
-        }
-        let create = |local: &LocalTopics| {
-            local.create(name, self.options.partitions, &SettingsChange::new())
-        };
-        match self.local().and_then(create) {
-            // Another client has made it at the same moment.
-            Ok(_) | Err(loglane::Error::AlreadyExists { .. }) => {
-                self.topics.by_name(name).ok_or(Code::LeaderNotAvailable)
-            }
-            Err(error) => Err(code_of(&error)),
-        }
     }
 }

@@ -6,14 +6,17 @@ use crate::Options;
 use crate::clock::Now;
 use crate::cluster::{Image, Member, Replica, Replicas};
 use crate::configs::OfGroups;
+use crate::controller::Controller;
 use crate::jobs::Jobs;
 use crate::leader::Leader;
 use crate::pool::Pool;
 use crate::security::{Access, Operation};
-use crate::topics::{LocalTopics, Topic, TopicKey, Topics};
+use crate::topics::{Topic, TopicKey, Topics};
 use loglane::Engine;
 use loglane::io::Clock;
 use loglane_protocol::ResponseError as Code;
+use loglane_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use loglane_protocol::messages::{ListOffsetsRequest, TopicName};
 use std::sync::Arc;
 
 pub(crate) struct Context {
@@ -22,16 +25,16 @@ pub(crate) struct Context {
     pub(crate) topics: Topics,
     /// The partitions that this broker has.
     pub(crate) replicas: Arc<Replicas>,
-    /// Changes the topics of a single broker.
-    pub(crate) local: Option<LocalTopics>,
-    /// The Apache Kafka cluster that the broker belongs to; `None` if it is a cluster of its own.
+    /// Changes the metadata.
+    pub(crate) controller: Arc<dyn Controller>,
+    /// The connections to the other nodes of its Apache Kafka cluster; `None` if it is a cluster of its own.
     pub(crate) member: Option<Arc<Member>>,
     /// The settings of single groups.
     pub(crate) group_settings: Arc<OfGroups>,
     /// Tells the time. Tests have clocks of their own.
     pub(crate) clock: Arc<dyn Clock>,
     /// Runs work that would take an event loop too long.
-    pub(crate) jobs: Jobs,
+    pub(crate) jobs: Arc<Jobs>,
     /// Runs work that may wait for the disk for a long time, such as the opening of partitions.
     pub(crate) disk: Arc<Pool>,
     /// Runs quick work after a delay.
@@ -71,11 +74,50 @@ impl Context {
         self.topics.0.load()
     }
 
-    /// The topics of a single broker, for a change.
-    pub(crate) fn local(&self) -> loglane::Result<&LocalTopics> {
-        self.local
-            .as_ref()
-            .ok_or(loglane::Error::NotFound { what: "a local controller".to_owned() })
+    /// Finds the high watermark of a partition, which another broker may lead.
+    pub(crate) fn high_watermark(
+        &self,
+        topic: &Arc<Topic>,
+        number: i32,
+        then: impl FnOnce(Option<i64>) + Send + 'static,
+    ) {
+        const LATEST: i64 = -1;
+        let Some(member) = &self.member else {
+            return self.with_leader(topic, number, |leader| {
+                then(leader.ok().map(|leader| leader.log().high_watermark().0));
+            });
+        };
+        let asked =
+            ListOffsetsPartition::default().with_partition_index(number).with_timestamp(LATEST);
+        let asked =
+            ListOffsetsTopic::default().with_name(topic.name.clone()).with_partitions(vec![asked]);
+        let request =
+            ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![asked]);
+        member.ask_leader(&topic.id, number, request, |response| {
+            then(response.and_then(|all| {
+                Some(
+                    all.topics
+                        .first()?
+                        .partitions
+                        .first()
+                        .filter(|one| one.error_code == 0)?
+                        .offset,
+                )
+            }));
+        });
+    }
+
+    /// Returns a topic, and has it created with the broker's defaults if it is missing. While controllers elsewhere create it, this is an error
+    /// after which clients ask again. An event loop must not call this, since it may wait for the disk.
+    pub(crate) fn make_topic(&self, name: &str) -> Result<Arc<Topic>, Code> {
+        if let Some(topic) = self.topics.by_name(name) {
+            return Ok(topic);
+        }
+        let mut refused =
+            self.controller.create_missing(vec![TopicName(name.to_owned().into())], None);
+        self.topics
+            .by_name(name)
+            .ok_or(refused.pop().map_or(Code::LeaderNotAvailable, |(_, code)| code))
     }
 
     /// A number that rises whenever a topic changes, or the leader of a partition.

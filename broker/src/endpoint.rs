@@ -4,7 +4,6 @@
 
 use crate::security::ListenerSecurity;
 use crate::{Error, Listener, Options};
-use loglane_protocol::StrBytes;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
@@ -34,13 +33,15 @@ impl Endpoint {
         let here = || (address.ip().to_string(), address.port());
         let (host, port) = listener.advertised.clone().unwrap_or_else(here);
         let name = options.listener_names.get(number).cloned();
-        let name = name.unwrap_or_else(|| listener.protocol().to_owned());
+        let name = name.unwrap_or_else(|| {
+            // The metadata has the addresses of a broker by these names, so no two may be the same.
+            let (protocol, before) = (listener.protocol(), options.listeners());
+            match before.iter().take(number).any(|other| other.protocol() == protocol) {
+                true => format!("{protocol}_{number}"),
+                false => protocol.to_owned(),
+            }
+        });
         Ok((socket, Endpoint { address, host, port, listener, name, security }))
-    }
-
-    /// Host and port, for responses.
-    pub(crate) fn told(&self) -> (StrBytes, i32) {
-        (StrBytes::from_string(self.host.clone()), self.port.into())
     }
 }
 

@@ -83,6 +83,9 @@ impl Error {
 /// Why a request is refused: for the client's program, and for its user.
 pub(crate) type Refused = (Code, Option<String>);
 
+/// A request that does not follow its schema. Its connection ends, as with Kafka.
+pub(crate) struct Unreadable(pub(crate) String);
+
 /// An error of the engine as a client is told.
 pub(crate) fn described(error: loglane::Error) -> Refused {
     (code_of(&error), Some(error.to_string()))

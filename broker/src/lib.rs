@@ -13,11 +13,12 @@
 //! | `net` | sockets, requests in order, responses with records by sendfile |
 //! | `api` | one file for each group of Kafka's APIs |
 //! | `broker` | what requests share: topics, coordinators, who may do what |
-//! | `cluster` | the broker as a member of an Apache Kafka cluster |
+//! | `cluster` | the metadata image, the replicas, and the broker as a member of an Apache Kafka cluster |
 //! | `groups`, `transactions` | coordinators of consumer groups with their offsets, and of transactions |
 //! | `coordinator` | what both have in common: a log that keeps what they know |
 //! | `context` | what coordinators need: the engine, topics, options, clocks, threads |
-//! | `topics` | topics by name and id, and how their partitions are opened |
+//! | `topics` | topics by name and id, from the metadata image |
+//! | `controller` | changes the metadata: in files of a single broker, or by Kafka's controllers |
 //! | `runtime` | time, threads, sockets and small files, real or simulated |
 //! | `clock` | the steady clock and the date, and which is for what |
 //! | `security` | logins, users, what each may do |
@@ -48,6 +49,7 @@ mod cluster;
 mod collections;
 mod configs;
 mod context;
+mod controller;
 mod coordinator;
 mod endpoint;
 mod error;

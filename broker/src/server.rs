@@ -6,6 +6,7 @@ use crate::broker::Broker;
 use crate::cluster::{Member, Replicas};
 use crate::configs::{self, Defaults, OfGroups, Start};
 use crate::context::Context;
+use crate::controller::{Controller, LocalController, RemoteController};
 use crate::endpoint::{Endpoint, bind};
 use crate::error::Error;
 use crate::groups::Groups;
@@ -21,7 +22,7 @@ use crate::shares::Shares;
 use crate::sync::Mutex;
 use crate::threads::Threads;
 use crate::tools::directory::{self, Answering};
-use crate::topics::{LocalTopics, Topics};
+use crate::topics::Topics;
 use crate::transactions::Transactions;
 use crate::{Options, certificates, coordinator, identity, recovery};
 use loglane::io::{Clock, SystemClock};
@@ -117,15 +118,25 @@ impl Server {
             Some(member) => Arc::clone(&member.replicas),
             None => Replicas::sole(&engine, options.node_id, &image, &disk),
         };
-        let open = |all| LocalTopics::open(&engine, options.node_id.into(), &image, &replicas, all);
-        let local = defaults.map(open).transpose()?;
         let topics = Topics(image);
-        if local.is_some() {
-            coordinator::complete_settings(&engine, &topics);
-        }
-        let job = |name| Jobs::new(&threads, name);
-        let (jobs, timers) = (job("loglane-jobs")?, Arc::new(job("loglane-timers")?));
-        let admin = job("loglane-admin")?;
+        let job = |name| Jobs::new(&threads, name).map(Arc::new);
+        let (jobs, timers, admin) =
+            (job("loglane-jobs")?, job("loglane-timers")?, job("loglane-admin")?);
+        let (controller, local): (Arc<dyn Controller>, _) = match &member {
+            Some(member) => (Arc::new(RemoteController::new(member, &options, &jobs)), None),
+            None => {
+                let local = LocalController::open(
+                    (&options, defaults.unwrap_or_default()),
+                    &endpoints,
+                    (&engine, &topics, &replicas),
+                    (&security, &group_settings),
+                    &clock,
+                    [&jobs, &admin],
+                )?;
+                coordinator::complete_settings(&engine, &topics);
+                (Arc::clone(&local) as _, Some(local))
+            }
+        };
         let memory = Memory::new(options.requests_bytes_max);
         let quotas = ConnectionQuotas::new(&options, descriptors.clients, &loops)?;
         let context = Arc::new(Context {
@@ -133,7 +144,7 @@ impl Server {
             engine,
             topics,
             replicas,
-            local,
+            controller,
             member,
             group_settings,
             clock,
@@ -158,6 +169,12 @@ impl Server {
             cluster_id,
             endpoints,
         });
+        if let Some(local) = local {
+            let broker = Arc::downgrade(&broker);
+            local.on_deletion(move |name| {
+                broker.upgrade().iter().for_each(|one| one.topic_deleted(name))
+            });
+        }
         let mut server = Server { broker, loops, threads: Vec::new(), monitor: None, program };
         let shared = Arc::new(Shared {
             handler: Arc::clone(&server.broker),

@@ -8,12 +8,11 @@
 use super::Api;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::{
-    AddRaftVoterRequest, AddRaftVoterResponse, ApiKey, CreateDelegationTokenRequest,
-    CreateDelegationTokenResponse, DescribeDelegationTokenRequest, DescribeDelegationTokenResponse,
-    ExpireDelegationTokenRequest, ExpireDelegationTokenResponse, GetTelemetrySubscriptionsRequest,
+    ApiKey, CreateDelegationTokenRequest, CreateDelegationTokenResponse,
+    DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, ExpireDelegationTokenRequest,
+    ExpireDelegationTokenResponse, GetTelemetrySubscriptionsRequest,
     GetTelemetrySubscriptionsResponse, PushTelemetryRequest, PushTelemetryResponse,
-    RemoveRaftVoterRequest, RemoveRaftVoterResponse, RenewDelegationTokenRequest,
-    RenewDelegationTokenResponse, UnregisterBrokerRequest, UnregisterBrokerResponse,
+    RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 
 /// An API whose response has one code for all of it.
@@ -33,9 +32,6 @@ pub(super) const APIS: &[Api] = &[
     refused!(ExpireDelegationToken, ExpireDelegationTokenRequest, ExpireDelegationTokenResponse, DelegationTokenRequestNotAllowed),
     refused!(DescribeDelegationToken, DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, DelegationTokenRequestNotAllowed),
 
-    refused!(UnregisterBroker, UnregisterBrokerRequest, UnregisterBrokerResponse, UnsupportedVersion).untold(),
     refused!(GetTelemetrySubscriptions, GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, UnsupportedVersion).untold(),
     refused!(PushTelemetry, PushTelemetryRequest, PushTelemetryResponse, UnsupportedVersion).untold(),
-    refused!(AddRaftVoter, AddRaftVoterRequest, AddRaftVoterResponse, UnsupportedVersion).untold(),
-    refused!(RemoveRaftVoter, RemoveRaftVoterRequest, RemoveRaftVoterResponse, UnsupportedVersion).untold(),
 ];

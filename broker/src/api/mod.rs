@@ -1,42 +1,41 @@
-//! Kafka's APIs: which versions are served, and by whom.
+//! Kafka's APIs: which versions are served, and by whom (Kafka: `KafkaApis`). Each has one handler, for a single broker and for a member of
+//! a cluster alike: it reads the metadata image, gets partitions from `Replicas`, and leaves changes to the `Controller`.
 
 #![forbid(unsafe_code)]
 
 mod absent;
 mod acls;
-mod altering;
-mod cluster;
+mod admin;
 mod configs;
 mod consumer_groups;
-mod coordinators;
-mod create_partitions;
 mod delete_records;
+mod describe_cluster;
 mod describe_producers;
-mod features;
+mod describe_topic_partitions;
 mod fetch;
+mod find_coordinator;
 mod groups;
 mod list_offsets;
 mod log_dirs;
-mod member;
 mod metadata;
 mod offset_for_leader_epoch;
 mod offsets;
 mod operations;
 mod produce;
 mod protocols;
-mod quorum;
 mod quotas;
 mod repeats;
 mod sasl;
 mod shares;
 mod streams_groups;
-mod topics;
 mod transactions;
 mod users;
 mod versions;
 mod write_txn_markers;
 
 use crate::broker::Broker;
+use crate::controller::Requester;
+use crate::error::Unreadable;
 use crate::net::{Handler, Responder};
 use crate::runtime;
 use crate::security::{Access, Direction, Form};
@@ -62,6 +61,7 @@ pub(crate) struct Sessions {
 
 /// A request whose header was read.
 pub(crate) struct Request {
+    key: ApiKey,
     pub(crate) version: i16,
     /// What the client calls itself.
     pub(crate) client_id: Option<StrBytes>,
@@ -83,6 +83,12 @@ impl Request {
     fn access(&self, broker: &Broker) -> Access {
         let authorizer = broker.security.authorizer.as_ref();
         Access::new(authorizer, self.client.login.user(), &self.client.host)
+    }
+
+    /// Who the client is, for a controller. `None` before its login.
+    fn requester(&self) -> Option<Requester> {
+        let (user, host) = (Arc::clone(self.client.login.user()?), Arc::clone(&self.client.host));
+        Some(Requester { user, host })
     }
 
     /// The message, whose byte strings share the request's memory.
@@ -114,15 +120,14 @@ fn charge(
     i32::try_from(time.as_millis()).unwrap_or(i32::MAX)
 }
 
-/// A request that does not follow its schema. Its connection ends, as with Kafka.
-struct Unreadable(String);
-
 /// One API.
 struct Api {
     key: ApiKey,
     versions: VersionRange,
     /// Whether clients that ask for all APIs are told of it.
     is_told: bool,
+    /// The controller answers it, and may take fewer versions.
+    is_of_controller: bool,
     handle: fn(&Arc<Broker>, Request, Responder) -> Result<(), Unreadable>,
 }
 
@@ -131,7 +136,7 @@ impl Api {
         key: ApiKey,
         handle: fn(&Arc<Broker>, Request, Responder) -> Result<(), Unreadable>,
     ) -> Api {
-        Api { key, versions: M::VERSIONS, is_told: true, handle }
+        Api { key, versions: M::VERSIONS, is_told: true, is_of_controller: false, handle }
     }
 
     /// Serves no later version, since what is new in them is not here.
@@ -148,15 +153,15 @@ impl Api {
 const APIS: &[&[Api]] = &[
     absent::APIS,
     acls::APIS,
-    cluster::APIS,
+    admin::APIS,
     configs::APIS,
     consumer_groups::APIS,
-    coordinators::APIS,
-    create_partitions::APIS,
     delete_records::APIS,
+    describe_cluster::APIS,
     describe_producers::APIS,
-    features::APIS,
+    describe_topic_partitions::APIS,
     fetch::APIS,
+    find_coordinator::APIS,
     groups::APIS,
     list_offsets::APIS,
     log_dirs::APIS,
@@ -164,26 +169,18 @@ const APIS: &[&[Api]] = &[
     offset_for_leader_epoch::APIS,
     offsets::APIS,
     produce::APIS,
-    quorum::APIS,
     quotas::APIS,
     sasl::APIS,
     shares::APIS,
     streams_groups::APIS,
-    topics::APIS,
     transactions::APIS,
     users::APIS,
     versions::APIS,
     write_txn_markers::APIS,
 ];
 
-/// The APIs of a broker. For some a member of a cluster has handlers of its own, which come first.
-fn apis(broker: &Broker) -> impl Iterator<Item = &'static Api> {
-    let of_members = if broker.member.is_some() { member::APIS } else { &[] };
-    of_members.iter().chain(APIS).copied().flatten()
-}
-
-fn find(broker: &Broker, key: i16) -> Option<&'static Api> {
-    apis(broker).find(|api| api.key as i16 == key)
+fn find(key: i16) -> Option<&'static Api> {
+    APIS.iter().copied().flatten().find(|api| api.key as i16 == key)
 }
 
 /// Requests whose answers grow with what the broker has. Those of fetches do not: their records stay in files.
@@ -259,15 +256,19 @@ fn handle(broker: &Arc<Broker>, client: &Arc<Client>, request: Bytes, answer: Re
     let answer = answer.to(key, correlation_id, version);
     answer.outbox().traffic.request(key, request.len() + 4);
     let Some(api) =
-        find(broker, key).filter(|api| (api.versions.min..=api.versions.max).contains(&version))
+        find(key).filter(|api| (api.versions.min..=api.versions.max).contains(&version))
     else {
-        return versions::refuse(key, version, client, answer);
+        return versions::refuse(broker, key, version, client, answer);
     };
     let (mut body, whole) = (request.clone(), request);
     let header = RequestHeader::decode(&mut body, api.key.request_header_version(version));
     let done = header.map_err(|error| Unreadable(error.to_string())).and_then(|header| {
         let (client, client_id) = (Arc::clone(client), header.client_id);
-        (api.handle)(broker, Request { version, client_id, client, body, whole }, answer)
+        (api.handle)(
+            broker,
+            Request { key: api.key, version, client_id, client, body, whole },
+            answer,
+        )
     });
     if let Err(Unreadable(reason)) = done {
         tracing::warn!(client = %client.host, api = ?api.key, version, reason, "cannot read a request");
@@ -280,13 +281,11 @@ mod tests {
 
     #[test]
     fn every_api_has_one_place() {
-        for apis in [APIS, member::APIS] {
-            let keys = apis.iter().copied().flatten().map(|api| api.key as i16);
-            let mut keys: Vec<i16> = keys.collect();
-            keys.sort_unstable();
-            let all = keys.len();
-            keys.dedup();
-            assert_eq!(keys.len(), all, "two files serve an API: {keys:?}");
-        }
+        let keys = APIS.iter().copied().flatten().map(|api| api.key as i16);
+        let mut keys: Vec<i16> = keys.collect();
+        keys.sort_unstable();
+        let all = keys.len();
+        keys.dedup();
+        assert_eq!(keys.len(), all, "two files serve an API: {keys:?}");
     }
 }

@@ -20,7 +20,6 @@ impl Protocol {
             Protocol::Streams => (is_listed("streams"), "streams.version"),
             Protocol::Share => (true, "share.version"),
         };
-        let mut cluster = broker.member.iter();
-        is_listed && cluster.all(|member| member.image().features.contains_key(feature))
+        is_listed && broker.image().features.contains_key(feature)
     }
 }

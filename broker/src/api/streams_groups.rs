@@ -2,16 +2,16 @@
 
 #![forbid(unsafe_code)]
 
-use super::Client;
-use super::member::create_as;
 use super::protocols::Protocol;
-use super::{Api, Request, Unreadable, operations, topics};
+use super::{Api, Request, Unreadable, operations};
 use crate::broker::Broker;
+use crate::controller::Requester;
 use crate::gather::Gather;
 use crate::groups::Refusal;
 use crate::internal::is_internal;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
+use crate::topics::check_name;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::create_topics_request::CreatableTopic;
@@ -44,6 +44,7 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Resul
         respond(answer, Err(refusal));
         return Ok(());
     }
+    let requester = request.requester();
     let client_id = request.client_id.unwrap_or_default();
     let (client, broker) = (request.client, Arc::clone(broker));
     Arc::clone(&broker).groups.run(&body.group_id.clone(), move |shard| {
@@ -51,16 +52,14 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Resul
             Ok(shard) => shard,
             Err(code) => return respond(answer, Err(code.into())),
         };
-        shard.streams_heartbeat(&body, &client_id, &Arc::clone(&client).host, move |beaten| {
-            match beaten {
-                Ok((response, missing)) if !missing.is_empty() => {
-                    Arc::clone(&broker).admin.run(move || {
-                        let response = with_topics(&broker, &client, &access, &missing, response);
-                        respond(answer, Ok(response));
-                    });
-                }
-                beaten => respond(answer, beaten.map(|(response, _)| response)),
+        shard.streams_heartbeat(&body, &client_id, &client.host, move |beaten| match beaten {
+            Ok((response, missing)) if !missing.is_empty() => {
+                Arc::clone(&broker).admin.run(move || {
+                    let response = with_topics(&broker, requester, &access, missing, response);
+                    respond(answer, Ok(response));
+                });
             }
+            beaten => respond(answer, beaten.map(|(response, _)| response)),
         });
     });
     Ok(())
@@ -81,33 +80,23 @@ fn respond(answer: Responder, mut result: Result<StreamsGroupHeartbeatResponse, 
 /// Makes the topics of an application. The member is told of those that cannot be made, and asks again with its next heartbeat.
 fn with_topics(
     broker: &Broker,
-    client: &Client,
+    requester: Option<Requester>,
     access: &Access,
-    missing: &[CreatableTopic],
+    missing: Vec<CreatableTopic>,
     mut response: StreamsGroupHeartbeatResponse,
 ) -> StreamsGroupHeartbeatResponse {
     let denied = missing.iter().filter(|topic| access.create_topic(&topic.name).is_err());
     let denied: Vec<_> = denied.map(|topic| topic.name.as_str()).collect();
-    let why = match &broker.member {
-        _ if !denied.is_empty() => vec![format!("not authorized to make {}", denied.join(", "))],
-        Some(member) => {
-            create_as(member, client, missing.to_vec());
-            Vec::new()
-        }
-        None => {
-            let made =
-                missing.iter().map(|topic| (topic, topics::create_one(broker, topic, false)));
-            let failed = made.filter_map(|(topic, made)| match made {
-                // Another member was faster.
-                Ok(_) | Err((Code::TopicAlreadyExists, _)) => None,
-                Err((code, why)) => {
-                    let why = why.unwrap_or_else(|| format!("{code:?}"));
-                    tracing::warn!(topic = %topic.name.0, why, "cannot make a topic of a streams group");
-                    Some(format!("{} cannot be made: {why}", topic.name.0))
-                }
-            });
-            failed.collect()
-        }
+    let why = if denied.is_empty() {
+        let refused = broker.controller.create_topics(missing, requester.as_ref()).into_iter();
+        let refused = refused.map(|(topic, (code, why))| {
+            let why = why.unwrap_or_else(|| format!("{code:?}"));
+            tracing::warn!(topic = %topic.0, why, "cannot make a topic of a streams group");
+            format!("{} cannot be made: {why}", topic.0)
+        });
+        refused.collect()
+    } else {
+        vec![format!("not authorized to make {}", denied.join(", "))]
     };
     let mut status = response.status.iter_mut().flatten();
     if let Some(status) = status.find(|status| status.status_code == MISSING_TOPICS) {
@@ -136,7 +125,7 @@ fn may_read(access: &Access, request: &StreamsGroupHeartbeatRequest) -> Result<(
                 "an application cannot use topic {name}, which is Kafka's own"
             )));
         }
-        topics::check_name(name).map_err(|(_, why)| invalid(why.unwrap_or_default()))?;
+        check_name(name).map_err(|(_, why)| invalid(why.unwrap_or_default()))?;
     }
     let mut topics = topics_of(request);
     topics.try_for_each(|name| access.topic(Operation::Describe, name)).map_err(Refusal::from)

@@ -2,42 +2,37 @@
 
 #![forbid(unsafe_code)]
 
-use super::features::FEATURES;
 use super::{Api, Client};
+use crate::broker::Broker;
 use crate::net::Responder;
 use loglane_protocol::ResponseError as Code;
+use loglane_protocol::StrBytes;
 use loglane_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
 use loglane_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
-use loglane_protocol::{StrBytes, VersionRange};
 
 pub(super) const APIS: &[Api] =
-    &[Api::new::<ApiVersionsRequest>(ApiKey::ApiVersions, |_, _, answer| {
-        let response = all(answer.version());
+    &[Api::new::<ApiVersionsRequest>(ApiKey::ApiVersions, |broker, _, answer| {
+        let response = all(broker, answer.version());
         answer.send(&response);
         Ok(())
     })
     // From version 5 on a client may say which broker it expects here.
     .up_to(4)];
 
-fn all(version: i16) -> ApiVersionsResponse {
-    let apis = super::APIS.iter().copied().flatten().filter(|api| api.is_told);
-    let apis = apis.map(|api| (api.key, api.versions));
-    let supported = FEATURES.map(|(name, level)| (name, 0, level));
-    let finalized = FEATURES.map(|(name, level)| (StrBytes::from_static_str(name), level));
-    told(version, apis, &supported, (0, finalized.into_iter()))
-}
-
 /// The versions of APIs; the features that the broker can have, with the lowest and the highest level of each; and those that the cluster has,
 /// behind a number that grows when they change.
-pub(super) fn told(
-    version: i16,
-    apis: impl Iterator<Item = (ApiKey, VersionRange)>,
-    supported: &[(&'static str, i16, i16)],
-    (epoch, finalized): (i64, impl Iterator<Item = (StrBytes, i16)>),
-) -> ApiVersionsResponse {
-    let versions = apis.map(|(key, versions)| {
+fn all(broker: &Broker, version: i16) -> ApiVersionsResponse {
+    let apis = super::APIS.iter().copied().flatten().filter(|api| api.is_told);
+    let mut apis: Vec<_> = apis
+        .filter_map(|api| match api.is_of_controller {
+            true => Some((api.key, broker.controller.versions(api.key, api.versions)?)),
+            false => Some((api.key, api.versions)),
+        })
+        .collect();
+    apis.sort_unstable_by_key(|(key, _)| *key as i16);
+    let versions = apis.into_iter().map(|(key, versions)| {
         // Older librdkafka compresses records only for brokers that list Produce from 0 on. Kafka lists these versions as well, and
         // refuses them.
         let min = if key == ApiKey::Produce { 0 } else { versions.min };
@@ -50,9 +45,12 @@ pub(super) fn told(
     if version < 3 {
         return response;
     }
-    let finalized = finalized.map(|(name, level)| {
+    let (image, supported) = (broker.image(), broker.controller.supported_features());
+    let mut finalized: Vec<_> = image.features.iter().collect();
+    finalized.sort_by_key(|(name, _)| supported.iter().position(|(known, ..)| known == name));
+    let finalized = finalized.into_iter().map(|(name, &level)| {
         FinalizedFeatureKey::default()
-            .with_name(name)
+            .with_name(StrBytes::from_string(name.clone()))
             .with_max_version_level(level)
             .with_min_version_level(level)
     });
@@ -64,16 +62,16 @@ pub(super) fn told(
     });
     response
         .with_supported_features(supported.collect())
-        .with_finalized_features_epoch(epoch)
+        .with_finalized_features_epoch(image.end_offset - 1)
         .with_finalized_features(finalized.collect())
 }
 
 /// Answers a request for an API or a version that is not served. Without a version that both know there is no response that
 /// the client could read: its connection ends, as with Kafka.
-pub(super) fn refuse(key: i16, version: i16, client: &Client, answer: Responder) {
+pub(super) fn refuse(broker: &Broker, key: i16, version: i16, client: &Client, answer: Responder) {
     if key == ApiKey::ApiVersions as i16 {
         // The client learns from this what to ask for, whatever its version.
-        let response = all(0).with_error_code(Code::UnsupportedVersion.code());
+        let response = all(broker, 0).with_error_code(Code::UnsupportedVersion.code());
         return answer.send_in(&response, 0);
     }
     tracing::warn!(client = %client.host, key, version, "a request for an API, or a version of it, that is not served");
@@ -107,7 +105,10 @@ mod tests {
 
     #[test]
     fn the_versions_that_clients_are_told_are_kafkas_but_for_these() {
-        let told = all(4).api_keys;
+        let dir = tempfile::tempdir().unwrap();
+        let mut options = crate::Options::new(dir.path());
+        options.listen.set_port(0);
+        let told = all(crate::Server::start(options).unwrap().broker(), 4).api_keys;
         let mut told: BTreeMap<i16, String> = told
             .iter()
             .map(|api| (api.api_key, format!("{}-{}", api.min_version, api.max_version)))

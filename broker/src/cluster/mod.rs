@@ -25,7 +25,6 @@
 //! | `sender.rs` | the threads that send requests to other nodes |
 //! | `throttle.rs` | limits of replication |
 //! | `forward.rs` | requests that only the controller can answer |
-//! | `wanted.rs` | topics that controllers make for clients |
 //! | `running.rs`, `end.rs` | the threads, and their end |
 
 #![forbid(unsafe_code)]
@@ -54,7 +53,6 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod throttle;
-mod wanted;
 
 pub(crate) use connection::{Address, ClientSecurity, Connection, NodeApiVersions};
 pub(crate) use dirs::Dir;
@@ -67,7 +65,6 @@ pub(crate) use node::Node;
 pub(crate) use registration::FEATURES;
 pub(crate) use replicas::{AtDamage, Entrant, LogEnd, Replica, Replicas};
 pub(crate) use sender::{BrokerClient, Lane, QueuedRequest};
-pub(crate) use wanted::{creation, log_creation};
 
 use crate::Options;
 use crate::endpoint::Endpoint;
@@ -92,7 +89,6 @@ use sender::{InterBrokerSender, Unbatched};
 use std::sync::Arc;
 use std::time::Duration;
 use throttle::Throttle;
-use wanted::Wanted;
 
 /// Longest time until the controllers let a broker serve clients that has read the metadata.
 const SERVE_TIME: Duration = Duration::from_secs(30);
@@ -107,8 +103,6 @@ const LOOK: &str = "look at the logs of the controllers, and start this broker a
 /// A registered broker. Its threads end with [`Member::end`].
 pub(crate) struct Member {
     pub(crate) node: Arc<Node>,
-    /// Topics that controllers make for clients.
-    pub(crate) wanted: Wanted,
     /// The partitions that this broker has.
     pub(crate) replicas: Arc<Replicas>,
     /// Sends requests to coordinators and leaders on other brokers.
@@ -197,7 +191,6 @@ impl Member {
         running.add(other);
         let member = Member {
             node,
-            wanted: Wanted::default(),
             replicas,
             sender: InterBrokerSender::new(&replication, threads),
             of_leaders: Arc::new(of_leaders),

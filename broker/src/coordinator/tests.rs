@@ -86,8 +86,8 @@ impl World {
         options.listen.set_port(0);
         let server = Server::start(options).unwrap();
         let settings = SettingsChange::new().set("max.message.bytes", &BATCH_BYTES.to_string());
-        server.broker().local().unwrap().create("t", 1, &settings.unwrap()).unwrap();
-        let topic = server.broker().topics.by_name("t").unwrap();
+        let topic = server.broker().make_topic("t").unwrap();
+        server.broker().engine.configure_topic("t", &settings.unwrap()).unwrap();
         let (sender, ended) = channel();
         let partition = CoordinatorPartition::new(&topic, 0, &server.broker().context, sender);
         World { partition, ended, topic, server, _dir: dir }

@@ -6,12 +6,10 @@ use super::partition::{CoordinatorPartition, CoordinatorShard};
 use crate::cluster::Image;
 use crate::configs::held;
 use crate::context::Context;
-use crate::error::code_of;
-use crate::internal::{NAMES, partitions_of, settings};
-use crate::sync::{Mutex, RwLock};
-use crate::topics::{Topic, Topics};
+use crate::internal::{NAMES, settings};
+use crate::sync::RwLock;
+use crate::topics::Topics;
 use loglane::Engine;
-use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::BrokerId;
 use std::sync::Arc;
 
@@ -34,8 +32,6 @@ pub(crate) fn complete_settings(engine: &Engine, topics: &Topics) {
 /// An internal topic, and what its coordinator has for each partition.
 pub(crate) struct InternalTopic<S: CoordinatorShard> {
     name: &'static str,
-    /// Held while the topic is made.
-    making: Mutex<()>,
     partitions: RwLock<Partitions<S>>,
 }
 
@@ -49,30 +45,7 @@ struct Partitions<S: CoordinatorShard> {
 impl<S: CoordinatorShard> InternalTopic<S> {
     pub(crate) fn new(name: &'static str) -> InternalTopic<S> {
         let partitions = Partitions { version: None, all: Arc::new([]) };
-        InternalTopic { name, making: Mutex::new(()), partitions: RwLock::new(partitions) }
-    }
-
-    /// Returns the topic, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
-    pub(crate) fn make(&self, context: &Context) -> Result<Arc<Topic>, Code> {
-        let (topics, options) = (&context.topics, &context.options);
-        let _making = self.making.lock();
-        if let Some(topic) = topics.by_name(self.name) {
-            return Ok(topic);
-        }
-        if options.membership.is_some() {
-            // The controllers make it when a client looks for its coordinator.
-            return Err(Code::CoordinatorNotAvailable);
-        }
-        let count = partitions_of(self.name, options);
-        match settings(self.name)
-            .and_then(|settings| context.local()?.create(self.name, count, &settings))
-        {
-            // Another thread makes or deletes the topic at this moment.
-            Ok(_) | Err(loglane::Error::AlreadyExists { .. }) => {
-                topics.by_name(self.name).ok_or(Code::LeaderNotAvailable)
-            }
-            Err(error) => Err(code_of(&error)),
-        }
+        InternalTopic { name, partitions: RwLock::new(partitions) }
     }
 
     /// Returns what the coordinator has for each partition, in order. The list is empty if the topic does not exist. The parts of a deleted

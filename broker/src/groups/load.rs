@@ -142,8 +142,7 @@ mod tests {
         options.listen.set_port(0);
         let server = crate::Server::start(options).unwrap();
         let broker = server.broker();
-        broker.local().unwrap().create("o", 1, &loglane::SettingsChange::new()).unwrap();
-        let replica = broker.replicas.find(&broker.topics.by_name("o").unwrap(), 0).unwrap();
+        let replica = broker.replicas.find(&broker.make_topic("o").unwrap(), 0).unwrap();
         let log = Log(replica.log.clone(), Leader::of(replica).unwrap());
         log.commit(0, 10, Some(1));
         log.commit(1, 11, Some(2));

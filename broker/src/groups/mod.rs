@@ -47,7 +47,6 @@ use crate::coordinator::{
 };
 use crate::gather::Gather;
 use crate::internal::OFFSETS;
-use crate::topics::Topic;
 use loglane::io::DateWatch;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -70,11 +69,6 @@ impl Groups {
     /// Begins to delete offsets and groups that nobody has used for a long time.
     pub(crate) fn start(self: &Arc<Groups>) {
         expiry::schedule(self, DateWatch::new(&*self.context.clock));
-    }
-
-    /// Returns the topic of groups, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
-    pub(crate) fn make_topic(&self) -> Result<Arc<Topic>, Code> {
-        self.topic.make(&self.context)
     }
 
     /// Runs a task in the turn of the partition that has this group. The task may run on any thread, and must not wait.
@@ -126,14 +120,6 @@ impl Groups {
         self.coordinators().iter().for_each(Coordinator::stop);
     }
 
-    /// Makes the topic if it is missing, for a client that is about to need it.
-    pub(crate) fn prepare(
-        self: &Arc<Groups>,
-        done: impl FnOnce(Result<(), Code>) + Send + 'static,
-    ) {
-        self.make(move |coordinators| done(coordinators.map(drop)));
-    }
-
     /// Makes the offsets valid that a producer has committed in its transaction, or forgets them. The caller has written the transaction's
     /// marker to this partition of `__consumer_offsets`, and tells the producer afterwards.
     pub(crate) fn transaction_ended(
@@ -176,7 +162,7 @@ impl Groups {
             return callback(Ok(&coordinators));
         }
         let groups = Arc::clone(self);
-        self.context.jobs.run(move || match groups.make_topic() {
+        self.context.jobs.run(move || match groups.context.make_topic(OFFSETS) {
             Ok(_) => callback(Ok(&groups.coordinators())),
             // The log says why. Clients ask again.
             Err(_) => callback(Err(Code::CoordinatorNotAvailable)),

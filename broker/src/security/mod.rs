@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod access;
+pub(crate) mod acl_filter;
 pub(crate) mod acls;
 mod base64_text;
 mod credential;
@@ -29,7 +30,7 @@ mod settings;
 mod subject;
 mod tls;
 mod tls_reload;
-mod users;
+pub(crate) mod users;
 mod verifier;
 
 pub(crate) use access::{Access, Authorizer, CLUSTER_NAME, rules_of};
@@ -45,7 +46,7 @@ pub use users::Users;
 
 pub(crate) use acls::Operation;
 pub(crate) use principal::Principal;
-pub(crate) use quotas::{CLIENT_ID, Direction, Entity, Quotas, USER, Values};
+pub(crate) use quotas::{CLIENT_ID, Direction, Entity, IP, Quotas, USER, Values};
 pub(crate) use settings::{of_one_listener, without_mechanism};
 pub(crate) use subject::is_former_spelling;
 pub(crate) use tls_reload::TlsFiles;

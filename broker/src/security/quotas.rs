@@ -17,6 +17,7 @@ const FILE: &str = "loglane-quotas.json";
 /// Kafka's names of what a quota can be for.
 pub(crate) const USER: &str = "user";
 pub(crate) const CLIENT_ID: &str = "client-id";
+pub(crate) const IP: &str = "ip";
 /// The window of a rate, in seconds. As in Kafka, a client may use a whole window in one burst.
 const WINDOW_SECONDS: f64 = 10.0;
 /// The longest throttle time.

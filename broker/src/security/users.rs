@@ -4,7 +4,9 @@
 #![forbid(unsafe_code)]
 
 use super::{Credential, Mechanism, Refusal};
+use crate::error::Refused;
 use crate::store::Store;
+use loglane_protocol::ResponseError as Code;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -12,6 +14,16 @@ use std::path::Path;
 const FILE: &str = "loglane-users.json";
 
 pub(crate) type Credentials = BTreeMap<Mechanism, Credential>;
+
+/// The mechanisms that users have credentials for, with Kafka's numbers.
+pub(crate) const MECHANISMS: [(i8, Mechanism); 2] =
+    [(1, Mechanism::ScramSha256), (2, Mechanism::ScramSha512)];
+
+/// What a client is told if the file fails.
+pub(crate) fn unreadable(error: &io::Error) -> Refused {
+    tracing::error!(%error, "cannot read or write the file of users");
+    (Code::KafkaStorageError, Some("The broker cannot read or write its users".to_owned()))
+}
 
 /// The users of a data directory.
 pub struct Users {

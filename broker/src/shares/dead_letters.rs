@@ -9,16 +9,14 @@
 use super::letters::DeadLetters;
 use super::{SharePartitionKey, Shares};
 use crate::collections::{HashMap, HashSet};
-use crate::configs::held;
 use crate::context::Context;
-use crate::error::code_of;
 use crate::sync::Mutex;
 use crate::topics::Topic;
-use loglane::SettingsChange;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
-use loglane_protocol::messages::ProduceRequest;
+use loglane_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use loglane_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use loglane_protocol::messages::{ProduceRequest, TopicName};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -145,10 +143,9 @@ fn target_of(context: &Context, group: &str) -> Result<Target, &'static str> {
     let Some(name) = context.group_settings.queue(&context.options, group).dead_letters else {
         return Ok(Target::Nowhere);
     };
-    let (rules, image) =
-        (&context.options.shares, context.member.as_ref().map(|member| member.image()));
+    let rules = &context.options.shares;
     // Brokers of such a cluster may not know the state of a record that waits.
-    if image.as_ref().is_some_and(|image| image.features.get("share.version") < Some(&2)) {
+    if context.image().features.get("share.version") < Some(&2) {
         tracing::error!(
             group,
             "records are archived without dead letters: the cluster needs share.version=2"
@@ -163,33 +160,33 @@ fn target_of(context: &Context, group: &str) -> Result<Target, &'static str> {
             "the name has to be that of a topic, and to begin with errors.deadletterqueue.topic.name.prefix",
         );
     }
-    let Some(topic) = context.topics.by_name(&name) else { return make_topic(context, &name) };
-    let setting = match image {
-        Some(image) => image.policies.of_topic(&name).get(ENABLE_SETTING).cloned(),
-        None => held(&context.engine, &name).ok().and_then(|mut all| all.remove(ENABLE_SETTING)),
-    };
+    let topic = context
+        .topics
+        .by_name(&name)
+        .map_or_else(|| make_topic(context, &name), |topic| Ok(Some(topic)))?;
+    let Some(topic) = topic else { return Ok(Target::BeingMade) };
+    let settings = context.controller.topic_settings(&topic).unwrap_or_default();
+    let setting =
+        settings.into_iter().find(|one| one.name == ENABLE_SETTING).and_then(|one| one.value);
     match setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
         true => Ok(Target::Topic(topic)),
         false => Err("the topic needs errors.deadletterqueue.group.enable=true"),
     }
 }
 
-fn make_topic(context: &Context, name: &str) -> Result<Target, &'static str> {
+/// `None` while the topic is being made.
+fn make_topic(context: &Context, name: &str) -> Result<Option<Arc<Topic>>, &'static str> {
     if !context.options.shares.makes_dead_letters {
         return Err("there is no such topic");
     }
-    if let Some(member) = &context.member {
-        member.create(name, (-1, -1), [(ENABLE_SETTING, "true".to_owned())]);
-        return Ok(Target::BeingMade);
+    let config = CreatableTopicConfig { name: ENABLE_SETTING.into(), value: Some("true".into()) };
+    let topic = CreatableTopic::default().with_name(TopicName(name.to_owned().into()));
+    let topic =
+        topic.with_num_partitions(-1).with_replication_factor(-1).with_configs(vec![config]);
+    if !context.controller.create_topics(vec![topic], None).is_empty() {
+        return Err("the topic cannot be made");
     }
-    let made = SettingsChange::new()
-        .set(ENABLE_SETTING, "true")
-        .and_then(|settings| context.local()?.create(name, context.options.partitions, &settings));
-    match made.map_err(|error| code_of(&error)) {
-        Ok(_) => Ok(context.topics.by_name(name).map_or(Target::BeingMade, Target::Topic)),
-        Err(Code::TopicAlreadyExists) => Ok(Target::BeingMade),
-        Err(_) => Err("the topic cannot be made"),
-    }
+    Ok(context.topics.by_name(name))
 }
 
 fn append(

@@ -13,7 +13,6 @@ use crate::coordinator::{
 };
 use crate::gather::Gather;
 use crate::internal::SHARE_GROUPS;
-use crate::topics::Topic;
 use loglane_protocol::ResponseError as Code;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -35,11 +34,6 @@ impl Persister {
             topic: InternalTopic::new(SHARE_GROUPS),
             shares,
         })
-    }
-
-    /// Returns the topic of the coordinator, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
-    pub(crate) fn make_topic(&self) -> Result<Arc<Topic>, Code> {
-        self.topic.make(&self.context)
     }
 
     /// Loads the partitions that this broker coordinates.
@@ -145,21 +139,17 @@ impl Persister {
     }
 
     fn send(self: &Arc<Persister>, queued: PersisterRequest) {
-        let is_there = self.context.topics.by_name(SHARE_GROUPS).is_some();
-        if let Some(member) = &self.context.member {
-            match coordinator_of(&member.image(), SHARE_GROUPS, &queued.key.text()) {
-                Some(other) if other.0 != member.node.id => {
-                    return member.sender.send(other, queued);
-                }
-                None if !is_there => member.create_internal(&self.context.options, SHARE_GROUPS),
-                _ => {}
-            }
-        } else if !is_there {
+        if self.context.topics.by_name(SHARE_GROUPS).is_none() {
             let this = Arc::clone(self);
-            return self.context.jobs.run(move || match this.make_topic() {
+            return self.context.jobs.run(move || match this.context.make_topic(SHARE_GROUPS) {
                 Ok(_) => this.send(queued),
                 Err(_) => (queued.callback)(Err(Code::CoordinatorNotAvailable)),
             });
+        }
+        let coordinator = coordinator_of(&self.context.image(), SHARE_GROUPS, &queued.key.text());
+        let other = coordinator.filter(|other| other.0 != self.context.options.node_id);
+        if let Some((other, member)) = other.zip(self.context.member.as_ref()) {
+            return member.sender.send(other, queued);
         }
         self.here(queued.key, queued.api, queued.given, queued.callback);
     }

@@ -36,7 +36,6 @@ use crate::gather::Gather;
 use crate::groups::Groups;
 use crate::internal::{self, OFFSETS, TRANSACTIONS};
 use crate::runtime;
-use crate::topics::Topic;
 use log::{ShardContext, TransactionPartition, TransactionShard};
 use loglane::io::DateWatch;
 use loglane_protocol::ResponseError as Code;
@@ -93,11 +92,6 @@ impl Transactions {
         self.logs().iter().for_each(TransactionPartition::stop);
     }
 
-    /// Returns the topic of transactions, and makes it if it is missing. An event loop must not call this, since it waits for the disk.
-    pub(crate) fn make_topic(&self) -> Result<Arc<Topic>, Code> {
-        self.topic.make(&self.context)
-    }
-
     /// Ends all open transactions if the deleted topic is the one of transactions.
     pub(crate) fn topic_deleted(&self, name: &str) {
         if name == TRANSACTIONS {
@@ -131,7 +125,7 @@ impl Transactions {
         let (all, id) = (Arc::clone(self), id.to_owned());
         self.context.jobs.run(move || {
             // If the topic cannot be made, the broker's log has the reason, and clients ask again.
-            let made = all.make_topic().ok();
+            let made = all.context.make_topic(TRANSACTIONS).ok();
             match made.and_then(|_| find_partition(&all.logs(), &id).cloned()) {
                 Some(log) => log.run(callback),
                 None => callback(Err(Code::CoordinatorNotAvailable)),

@@ -293,8 +293,8 @@ impl Fetch {
         );
         let mut response =
             self.answer.start(ShareFetchResponse::header_version(self.answer.version()));
-        let image = self.sender.broker.member.as_ref().map(|member| member.image());
-        let mut leaders = Leaders::new(image.as_deref());
+        let image = self.sender.broker.image();
+        let mut leaders = Leaders::new(&image);
         match write(&mut response, throttle_ms, self.sender.lock_ms(), self.found, &mut leaders) {
             Ok(()) => {
                 write_end(response.bytes(), &leaders.endpoints(&self.client.endpoint.name));

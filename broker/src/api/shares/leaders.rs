@@ -11,20 +11,20 @@ use std::collections::BTreeSet;
 
 /// Collects the leaders that one response names.
 pub(super) struct Leaders<'a> {
-    /// A single broker has none.
-    image: Option<&'a Image>,
+    image: &'a Image,
     named: BTreeSet<BrokerId>,
 }
 
 impl<'a> Leaders<'a> {
-    pub(super) fn new(image: Option<&'a Image>) -> Leaders<'a> {
+    pub(super) fn new(image: &'a Image) -> Leaders<'a> {
         Leaders { image, named: BTreeSet::new() }
     }
 
     /// The leader of a partition, if one of its error codes says that this broker does not lead it.
     pub(super) fn of(&mut self, (topic, number): Place, codes: &[i16]) -> LeaderIdAndEpoch {
         let moves = [Code::NotLeaderOrFollower, Code::FencedLeaderEpoch];
-        let image = self.image.filter(|_| moves.iter().any(|moved| codes.contains(&moved.code())));
+        let image =
+            Some(self.image).filter(|_| moves.iter().any(|moved| codes.contains(&moved.code())));
         match image.and_then(|image| image.topics.by_id(&topic)?.partitions.get(&number)) {
             Some(partition) => {
                 self.named.insert(partition.leader);
@@ -38,7 +38,7 @@ impl<'a> Leaders<'a> {
     /// The addresses of the named leaders for the clients of a listener.
     pub(super) fn endpoints(&self, listener: &str) -> Vec<NodeEndpoint> {
         let endpoint = |&node_id: &BrokerId| {
-            let node = self.image?.nodes.get(&node_id).filter(|node| !node.is_fenced)?;
+            let node = self.image.nodes.get(&node_id).filter(|node| !node.is_fenced)?;
             let (host, port) = node.endpoint(listener)?;
             Some(NodeEndpoint { node_id, host, port, rack: node.rack.clone() })
         };

@@ -25,7 +25,6 @@ use loglane_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponsePartition as Described,
     DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
 };
-use loglane_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use loglane_protocol::messages::{self as kafka, TopicName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -120,7 +119,7 @@ fn describe_one(
     broker.shares.persister.ask(key, PersisterApi::Summary, ShareState::default(), move |told| {
         match told {
             Ok(ShareState { start, complete, leader_epoch, .. }) => {
-                end_of(&on, &topic, number, move |end| {
+                on.high_watermark(&topic, number, move |end| {
                     let lag = end
                         .filter(|_| start >= 0 && complete >= 0)
                         .map_or(-1, |end| (end - start).saturating_sub(complete.into()).max(0));
@@ -131,31 +130,6 @@ fn describe_one(
             }
             Err(code) => then(none.with_error_code(code.code())),
         }
-    });
-}
-
-/// Finds the high watermark of a partition, which another broker may lead.
-fn end_of(
-    broker: &Broker,
-    topic: &Arc<Topic>,
-    number: i32,
-    then: impl FnOnce(Option<i64>) + Send + 'static,
-) {
-    const LATEST: i64 = -1;
-    let Some(member) = &broker.member else {
-        return broker.with_leader(topic, number, |leader| {
-            then(leader.ok().map(|leader| leader.log().high_watermark().0));
-        });
-    };
-    let asked = ListOffsetsPartition::default().with_partition_index(number).with_timestamp(LATEST);
-    let asked =
-        ListOffsetsTopic::default().with_name(topic.name.clone()).with_partitions(vec![asked]);
-    let request =
-        kafka::ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![asked]);
-    member.ask_leader(&topic.id, number, request, |response| {
-        then(response.and_then(|all| {
-            Some(all.topics.first()?.partitions.first().filter(|one| one.error_code == 0)?.offset)
-        }));
     });
 }
 

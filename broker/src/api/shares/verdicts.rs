@@ -146,10 +146,10 @@ pub(super) fn handle(
             } else {
                 0
             });
-            let (member, client) = (broker.member.clone(), from.client);
+            let (context, client) = (Arc::clone(&broker.context), from.client);
             sender.acknowledge(verdicts_of!(request.topics), epoch, move |codes| {
-                let image = member.map(|member| member.image());
-                let mut leaders = Leaders::new(image.as_deref());
+                let image = context.image();
+                let mut leaders = Leaders::new(&image);
                 let response = response.with_responses(topics(&codes, &mut leaders));
                 answer
                     .send(&response.with_node_endpoints(leaders.endpoints(&client.endpoint.name)));

@@ -1,4 +1,5 @@
-//! The cluster as its metadata log tells it: topics, brokers, features, and what administrators have set.
+//! The cluster as its metadata log tells it: topics, brokers, features, and what administrators have set (Kafka: `MetadataImage`). A single
+//! broker has no such log, and its controller changes the image directly.
 //!
 //! ```text
 //! log ─▶ Loader ─▶ Published ─▶ api
@@ -27,9 +28,10 @@ pub(crate) use nodes::{LOST, Node};
 pub(crate) use topics::{Partition, Topic};
 
 use super::Fault;
+use crate::endpoint::Endpoint;
 use crate::metadata::Policies;
-use loglane_protocol::messages::BrokerId;
-use loglane_protocol::messages::MetadataRecord;
+use loglane_protocol::messages::register_broker_record::BrokerEndpoint;
+use loglane_protocol::messages::{BrokerId, MetadataRecord, RegisterBrokerRecord};
 use nodes::{Nodes, registered};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,6 +52,25 @@ pub(crate) struct Image {
 }
 
 impl Image {
+    /// The image of a cluster that consists of one broker, before it has topics.
+    pub(crate) fn of_one_broker(
+        id: BrokerId,
+        endpoints: &[Arc<Endpoint>],
+        features: &[(&str, i16)],
+    ) -> Image {
+        let endpoints =
+            endpoints.iter().map(|one| &**one).map(|Endpoint { name, host, port, .. }| {
+                let endpoint = BrokerEndpoint::default().with_name(name.clone().into());
+                endpoint.with_host(host.clone().into()).with_port(*port)
+            });
+        let record = RegisterBrokerRecord::default().with_end_points(endpoints.collect());
+        let node = Node::new(&record.with_rack(None).with_fenced(false));
+        let features = features.iter().map(|(name, level)| ((*name).to_owned(), *level));
+        let (nodes, features) = (Arc::new([(id, node)].into()), Arc::new(features.collect()));
+        // Clients take features only from an image that has a record.
+        Image { end_offset: 1, nodes, features, ..Image::default() }
+    }
+
     /// The broker that leads a partition, if it is at work.
     pub(crate) fn leader_of(&self, topic: &Topic, number: i32) -> Option<BrokerId> {
         let leader = topic.partitions.get(&number)?.leader;

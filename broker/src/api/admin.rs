@@ -1,15 +1,12 @@
-//! Requests that a controller answers: what changes the cluster, and what only controllers know.
-//!
-//! They go out as they came, with the name of the client: the controller looks what it may do. If no controller answers, the client gets an
-//! error for each thing that it has asked for.
+//! Requests that the controller answers: what changes the cluster, and what only a controller knows. If none answers, the client gets an error
+//! for each thing that it has asked for.
 
 #![forbid(unsafe_code)]
 
-use super::member;
-use crate::api::{Api, Request, Unreadable};
+use super::{Api, Request, Unreadable};
 use crate::broker::Broker;
+use crate::controller::Envelope;
 use crate::net::Responder;
-use loglane_protocol::StrBytes;
 use loglane_protocol::messages::alter_client_quotas_response as quotas;
 use loglane_protocol::messages::alter_configs_response as configs;
 use loglane_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
@@ -31,63 +28,64 @@ use loglane_protocol::messages::{
     ListPartitionReassignmentsRequest, RemoveRaftVoterRequest, UnregisterBrokerRequest,
     UpdateFeaturesRequest,
 };
+use loglane_protocol::{ResponseError as Code, StrBytes};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A request that a controller answers.
-pub(super) trait Forwarded: loglane_protocol::Request {
+/// A request that the controller answers.
+trait AdminRequest: loglane_protocol::Request {
     /// The response with an error for each thing that was asked for.
     fn refused(self, code: i16) -> Self::Response;
 }
 
-const fn forwarded<R: Forwarded>(key: ApiKey) -> Api {
-    Api::new::<R>(key, forward::<R>)
+const fn of_controller<R: AdminRequest>(key: ApiKey) -> Api {
+    Api { is_of_controller: true, ..Api::new::<R>(key, submit::<R>) }
 }
 
-pub(super) fn forward<R: Forwarded>(
+fn submit<R: AdminRequest>(
     broker: &Arc<Broker>,
     request: Request,
     answer: Responder,
 ) -> Result<(), Unreadable> {
-    // Who has no name yet does not come so far.
-    let Some(user) = request.client.login.user().cloned() else { return Ok(()) };
-    let (host, whole) = (Arc::clone(&request.client.host), request.whole.clone());
-    member(broker)?.forwarder.forward(whole, &user, &host, answer, move |answer, code| {
+    // A client that has not logged in does not come so far.
+    let Some(from) = request.requester() else { return Ok(()) };
+    let access = request.access(broker);
+    let Request { key, version, body, whole, .. } = request;
+    let refuse = |request: &Envelope, code: Code, answer: Responder| {
         // A request that cannot be read gets no response. Its connection ends.
         if let Ok(asked) = request.read::<R>() {
             answer.send(&asked.refused(code.code()));
         }
-    });
-    Ok(())
+    };
+    let envelope = Envelope { key, version, body, whole, from, access, refuse };
+    Arc::clone(&broker.controller).submit(envelope, answer)
 }
 
 #[rustfmt::skip]
 pub(super) const APIS: &[Api] = &[
-    forwarded::<AddRaftVoterRequest>(ApiKey::AddRaftVoter),
-    forwarded::<AlterClientQuotasRequest>(ApiKey::AlterClientQuotas),
-    forwarded::<AlterPartitionReassignmentsRequest>(ApiKey::AlterPartitionReassignments),
-    forwarded::<AlterUserScramCredentialsRequest>(ApiKey::AlterUserScramCredentials),
-    forwarded::<CreateAclsRequest>(ApiKey::CreateAcls),
-    forwarded::<CreatePartitionsRequest>(ApiKey::CreatePartitions),
-    forwarded::<CreateTopicsRequest>(ApiKey::CreateTopics),
-    forwarded::<DeleteAclsRequest>(ApiKey::DeleteAcls),
-    forwarded::<DeleteTopicsRequest>(ApiKey::DeleteTopics),
-    forwarded::<DescribeQuorumRequest>(ApiKey::DescribeQuorum),
-    forwarded::<ElectLeadersRequest>(ApiKey::ElectLeaders),
-    forwarded::<ListPartitionReassignmentsRequest>(ApiKey::ListPartitionReassignments),
-    forwarded::<RemoveRaftVoterRequest>(ApiKey::RemoveRaftVoter),
-    forwarded::<UnregisterBrokerRequest>(ApiKey::UnregisterBroker),
-    forwarded::<UpdateFeaturesRequest>(ApiKey::UpdateFeatures),
+    of_controller::<AddRaftVoterRequest>(ApiKey::AddRaftVoter),
+    of_controller::<AlterClientQuotasRequest>(ApiKey::AlterClientQuotas),
+    of_controller::<AlterConfigsRequest>(ApiKey::AlterConfigs),
+    of_controller::<AlterPartitionReassignmentsRequest>(ApiKey::AlterPartitionReassignments),
+    of_controller::<AlterUserScramCredentialsRequest>(ApiKey::AlterUserScramCredentials),
+    of_controller::<CreateAclsRequest>(ApiKey::CreateAcls),
+    of_controller::<CreatePartitionsRequest>(ApiKey::CreatePartitions),
+    of_controller::<CreateTopicsRequest>(ApiKey::CreateTopics),
+    of_controller::<DeleteAclsRequest>(ApiKey::DeleteAcls),
+    of_controller::<DeleteTopicsRequest>(ApiKey::DeleteTopics),
+    of_controller::<DescribeQuorumRequest>(ApiKey::DescribeQuorum),
+    of_controller::<ElectLeadersRequest>(ApiKey::ElectLeaders),
+    of_controller::<IncrementalAlterConfigsRequest>(ApiKey::IncrementalAlterConfigs),
+    of_controller::<ListPartitionReassignmentsRequest>(ApiKey::ListPartitionReassignments),
+    of_controller::<RemoveRaftVoterRequest>(ApiKey::RemoveRaftVoter),
+    of_controller::<UnregisterBrokerRequest>(ApiKey::UnregisterBroker),
+    of_controller::<UpdateFeaturesRequest>(ApiKey::UpdateFeatures),
 ];
-
-pub(super) fn is_forwarded(key: ApiKey) -> bool {
-    APIS.iter().chain(super::altering::APIS).any(|api| api.key == key)
-}
 
 /// Requests whose response has one error for all of it.
 macro_rules! refused_as_a_whole {
     ($($request:ty),* $(,)?) => {$(
-        impl Forwarded for $request {
+        impl AdminRequest for $request {
             fn refused(self, code: i16) -> Self::Response {
                 Self::Response::default().with_error_code(code).with_error_message(None)
             }
@@ -105,7 +103,7 @@ refused_as_a_whole!(
     UpdateFeaturesRequest,
 );
 
-impl Forwarded for AlterClientQuotasRequest {
+impl AdminRequest for AlterClientQuotasRequest {
     fn refused(self, code: i16) -> AlterClientQuotasResponse {
         let entries = self.entries.into_iter().map(|entry| {
             let entity = entry.entity.into_iter().map(|part| {
@@ -119,7 +117,7 @@ impl Forwarded for AlterClientQuotasRequest {
     }
 }
 
-impl Forwarded for AlterConfigsRequest {
+impl AdminRequest for AlterConfigsRequest {
     fn refused(self, code: i16) -> AlterConfigsResponse {
         let responses = self.resources.into_iter().map(|resource| {
             configs::AlterConfigsResourceResponse::default()
@@ -132,7 +130,7 @@ impl Forwarded for AlterConfigsRequest {
     }
 }
 
-impl Forwarded for IncrementalAlterConfigsRequest {
+impl AdminRequest for IncrementalAlterConfigsRequest {
     fn refused(self, code: i16) -> IncrementalAlterConfigsResponse {
         let responses = self.resources.into_iter().map(|resource| {
             some_configs::AlterConfigsResourceResponse::default()
@@ -145,7 +143,7 @@ impl Forwarded for IncrementalAlterConfigsRequest {
     }
 }
 
-impl Forwarded for AlterUserScramCredentialsRequest {
+impl AdminRequest for AlterUserScramCredentialsRequest {
     fn refused(self, code: i16) -> AlterUserScramCredentialsResponse {
         let deleted = self.deletions.into_iter().map(|deletion| deletion.name);
         let users: BTreeSet<StrBytes> =
@@ -158,14 +156,14 @@ impl Forwarded for AlterUserScramCredentialsRequest {
     }
 }
 
-impl Forwarded for CreateAclsRequest {
+impl AdminRequest for CreateAclsRequest {
     fn refused(self, code: i16) -> CreateAclsResponse {
         let result = AclCreationResult::default().with_error_code(code).with_error_message(None);
         CreateAclsResponse::default().with_results(vec![result; self.creations.len()])
     }
 }
 
-impl Forwarded for DeleteAclsRequest {
+impl AdminRequest for DeleteAclsRequest {
     fn refused(self, code: i16) -> DeleteAclsResponse {
         let result = DeleteAclsFilterResult::default().with_error_code(code);
         let results = vec![result.with_error_message(None); self.filters.len()];
@@ -173,7 +171,7 @@ impl Forwarded for DeleteAclsRequest {
     }
 }
 
-impl Forwarded for CreatePartitionsRequest {
+impl AdminRequest for CreatePartitionsRequest {
     fn refused(self, code: i16) -> CreatePartitionsResponse {
         let results = self.topics.into_iter().map(|topic| {
             CreatePartitionsTopicResult::default().with_name(topic.name).with_error_code(code)
@@ -182,7 +180,7 @@ impl Forwarded for CreatePartitionsRequest {
     }
 }
 
-impl Forwarded for CreateTopicsRequest {
+impl AdminRequest for CreateTopicsRequest {
     fn refused(self, code: i16) -> CreateTopicsResponse {
         let topics = self.topics.into_iter().map(|topic| {
             let result = CreatableTopicResult::default().with_name(topic.name);
@@ -192,7 +190,7 @@ impl Forwarded for CreateTopicsRequest {
     }
 }
 
-impl Forwarded for DeleteTopicsRequest {
+impl AdminRequest for DeleteTopicsRequest {
     fn refused(self, code: i16) -> DeleteTopicsResponse {
         let by_name = self.topic_names.into_iter().map(|name| (Some(name), Default::default()));
         let all = self.topics.into_iter().map(|topic| (topic.name, topic.topic_id));
@@ -204,7 +202,7 @@ impl Forwarded for DeleteTopicsRequest {
     }
 }
 
-impl Forwarded for ElectLeadersRequest {
+impl AdminRequest for ElectLeadersRequest {
     fn refused(self, code: i16) -> ElectLeadersResponse {
         // Version 0 has no error for all of it.
         let results = self.topic_partitions.into_iter().flatten().map(|topic| {
@@ -230,7 +228,7 @@ mod tests {
     use loglane_protocol::messages::delete_topics_request::DeleteTopicState;
 
     /// Whether clients of every version can read that a request was refused.
-    fn check<R: Forwarded>(request: R) {
+    fn check<R: AdminRequest>(request: R) {
         let refused = request.refused(7);
         for version in R::VERSIONS.min..=R::VERSIONS.max {
             let mut bytes = BytesMut::new();

@@ -1,25 +1,13 @@
-//! Features of a cluster, which tools ask to raise or lower. This broker has its own always at the highest level.
+//! UpdateFeatures: tools ask to raise or lower the features of a cluster. A single broker has its own always at the highest level.
 
 #![forbid(unsafe_code)]
 
-use super::Api;
-use crate::security::Operation;
 use crate::transactions::EPOCH_FOR_EACH;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::update_features_request::FeatureUpdateKey;
 use loglane_protocol::messages::update_features_response::UpdatableFeatureResult;
-use loglane_protocol::messages::{ApiKey, UpdateFeaturesRequest, UpdateFeaturesResponse};
-
-pub(super) const APIS: &[Api] =
-    &[Api::new::<UpdateFeaturesRequest>(ApiKey::UpdateFeatures, |broker, request, answer| {
-        let response = match request.access(broker).cluster(Operation::Alter) {
-            Ok(()) => update(request.read()?, request.version),
-            Err(code) => UpdateFeaturesResponse::default().with_error_code(code.code()),
-        };
-        answer.send(&response);
-        Ok(())
-    })];
+use loglane_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 /// What this broker does as new clusters of Kafka 4 do, by Kafka's names, and the level of each.
 pub(super) const FEATURES: [(&str, i16); 4] = [
@@ -34,7 +22,7 @@ pub(super) const FEATURES: [(&str, i16); 4] = [
 ];
 
 /// Asking for the levels that there are succeeds. One other feature or level among them fails the whole request, as with Kafka.
-fn update(request: UpdateFeaturesRequest, version: i16) -> UpdateFeaturesResponse {
+pub(super) fn update(request: UpdateFeaturesRequest, version: i16) -> UpdateFeaturesResponse {
     let response = UpdateFeaturesResponse::default().with_error_message(None);
     if let Some(reason) = request.feature_updates.iter().find_map(refusal) {
         return response

@@ -1,15 +1,14 @@
-//! CreateTopics and DeleteTopics.
+//! CreateTopics and DeleteTopics of a single broker (Kafka: `ReplicationControlManager`).
 
 #![forbid(unsafe_code)]
 
-use super::Api;
-use crate::broker::Broker;
+use super::LocalController;
 use crate::configs::{self, Change, Stored};
 use crate::error::{Refused, code_of, described};
 use crate::internal;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
-use crate::topics::{LocalTopics, TopicKey};
+use crate::topics::{TopicKey, check_name};
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -22,31 +21,22 @@ use loglane_protocol::messages::create_topics_response::{
 use loglane_protocol::messages::delete_topics_request::DeleteTopicState;
 use loglane_protocol::messages::delete_topics_response::DeletableTopicResult;
 use loglane_protocol::messages::{
-    ApiKey, BrokerId, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
-    DeleteTopicsResponse,
+    BrokerId, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(super) const APIS: &[Api] = &[
-    Api::new::<CreateTopicsRequest>(ApiKey::CreateTopics, |broker, request, answer| {
-        create(broker, request.access(broker), request.read()?, answer);
-        Ok(())
-    }),
-    Api::new::<DeleteTopicsRequest>(ApiKey::DeleteTopics, |broker, request, answer| {
-        delete(broker, request.access(broker), request.read()?, answer);
-        Ok(())
-    }),
-];
-
 /// Most partitions that one request makes, as with Kafka.
 pub(super) const PARTITIONS_MAX: usize = 10_000;
-/// Longest name of a topic.
-const NAME_BYTES_MAX: usize = 249;
 
-fn create(broker: &Arc<Broker>, access: Access, request: CreateTopicsRequest, answer: Responder) {
-    let broker = Arc::clone(broker);
-    Arc::clone(&broker).admin.run(move || {
+pub(super) fn create(
+    controller: &Arc<LocalController>,
+    access: Access,
+    request: CreateTopicsRequest,
+    answer: Responder,
+) {
+    let controller = Arc::clone(controller);
+    Arc::clone(&controller).admin.run(move || {
         let counts = request.topics.iter().map(|topic| match topic.assignments.len() {
             0 => usize::try_from(topic.num_partitions).unwrap_or_default(),
             count => count,
@@ -67,7 +57,7 @@ fn create(broker: &Arc<Broker>, access: Access, request: CreateTopicsRequest, an
                 let message = "Excessively large number of partitions per request.";
                 refuse(Code::PolicyViolation, message)
             } else {
-                create_one(&broker, topic, request.validate_only)
+                create_one(&controller, topic, request.validate_only)
             };
             let result = CreatableTopicResult::default().with_name(topic.name.clone());
             match made {
@@ -76,7 +66,7 @@ fn create(broker: &Arc<Broker>, access: Access, request: CreateTopicsRequest, an
                     .with_topic_id(id)
                     .with_num_partitions(count)
                     .with_replication_factor(1)
-                    .with_configs(Some(shown(&broker, &settings))),
+                    .with_configs(Some(shown(&controller, &settings))),
                 Err((code, message)) => result
                     .with_error_code(code.code())
                     .with_error_message(message.map(StrBytes::from_string)),
@@ -94,17 +84,16 @@ pub(super) struct Made {
 }
 
 pub(super) fn create_one(
-    broker: &Broker,
+    controller: &LocalController,
     topic: &CreatableTopic,
     validate_only: bool,
 ) -> Result<Made, Refused> {
     let name = topic.name.as_str();
     check_name(name)?;
-    let local = broker.local().map_err(described)?;
-    if broker.topics.by_name(name).is_some() {
+    if controller.topics.by_name(name).is_some() {
         return refuse(Code::TopicAlreadyExists, &format!("Topic '{name}' already exists."));
     }
-    if let Some(other) = local.colliding(name) {
+    if let Some(other) = controller.store.colliding(name) {
         let message = format!("Topic '{name}' collides with existing topic: {other}");
         return refuse(Code::InvalidTopicException, &message);
     }
@@ -123,20 +112,20 @@ pub(super) fn create_one(
     let asked = needed.chain(topic.configs.iter().map(|config| {
         (config.name.as_str(), Change::Set(config.value.as_deref().unwrap_or_default()))
     }));
-    let (change, settings) = configs::change(&local.defaults(), &Stored::new(), asked)?;
-    let count = count_of(broker, topic)?;
+    let (change, settings) = configs::change(&controller.store.defaults(), &Stored::new(), asked)?;
+    let count = count_of(controller, topic)?;
     let shown = i32::try_from(count).unwrap_or(i32::MAX);
     if validate_only {
         return Ok(Made { id: Uuid::nil(), count: shown, settings });
     }
-    let id = local.create(name, count, &change).map_err(described)?;
+    let id = controller.store.create(name, count, &change).map_err(described)?;
     Ok(Made { id, count: shown, settings })
 }
 
 /// How many partitions it gets. There is one broker to put them on.
-fn count_of(broker: &Broker, topic: &CreatableTopic) -> Result<u32, Refused> {
+fn count_of(controller: &LocalController, topic: &CreatableTopic) -> Result<u32, Refused> {
     if !topic.assignments.is_empty() {
-        return assigned(broker, topic);
+        return assigned(controller, topic);
     }
     match topic.replication_factor {
         -1 | 1 => {}
@@ -155,7 +144,7 @@ fn count_of(broker: &Broker, topic: &CreatableTopic) -> Result<u32, Refused> {
         }
     }
     match topic.num_partitions {
-        -1 => Ok(internal::partitions_of(&topic.name, &broker.options)),
+        -1 => Ok(internal::partitions_of(&topic.name, &controller.options)),
         count => match u32::try_from(count) {
             Ok(count) if count > 0 => Ok(count),
             _ => {
@@ -166,7 +155,7 @@ fn count_of(broker: &Broker, topic: &CreatableTopic) -> Result<u32, Refused> {
     }
 }
 
-fn assigned(broker: &Broker, topic: &CreatableTopic) -> Result<u32, Refused> {
+fn assigned(controller: &LocalController, topic: &CreatableTopic) -> Result<u32, Refused> {
     for (is_set, what) in [
         (topic.replication_factor != -1, "replication factor"),
         (topic.num_partitions != -1, "numPartitions"),
@@ -186,7 +175,7 @@ fn assigned(broker: &Broker, topic: &CreatableTopic) -> Result<u32, Refused> {
             );
             return refuse(Code::InvalidReplicaAssignment, &message);
         }
-        check_replicas(broker, broker_ids)?;
+        check_replicas(controller, broker_ids)?;
     }
     let count = u32::try_from(numbers.len()).unwrap_or(u32::MAX);
     if numbers.first() != Some(&0)
@@ -199,8 +188,11 @@ fn assigned(broker: &Broker, topic: &CreatableTopic) -> Result<u32, Refused> {
 }
 
 /// Whether a partition can be on these brokers.
-pub(super) fn check_replicas(broker: &Broker, ids: &[BrokerId]) -> Result<(), Refused> {
-    let this = broker.options.node_id;
+pub(super) fn check_replicas(
+    controller: &LocalController,
+    ids: &[BrokerId],
+) -> Result<(), Refused> {
+    let this = controller.options.node_id;
     let why = match (ids.first(), ids.iter().find(|id| id.0 != this)) {
         (None, _) => "an empty replica list.".to_owned(),
         (_, Some(other)) => format!("broker {}, but no such broker is registered.", other.0),
@@ -213,28 +205,8 @@ pub(super) fn check_replicas(broker: &Broker, ids: &[BrokerId]) -> Result<(), Re
     )
 }
 
-/// Whether a topic may have this name.
-pub(super) fn check_name(name: &str) -> Result<(), Refused> {
-    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    let why = match name {
-        "" => "the empty string is not allowed".to_owned(),
-        "." | ".." => format!("'{name}' is not allowed"),
-        _ if name.encode_utf16().count() > NAME_BYTES_MAX => {
-            format!("the length of '{name}' is longer than the max allowed length {NAME_BYTES_MAX}")
-        }
-        _ if !name.bytes().all(is_legal) => format!(
-            "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
-        ),
-        _ => return Ok(()),
-    };
-    refuse(Code::InvalidTopicException, &format!("Topic name is invalid: {why}"))
-}
-
-fn shown(broker: &Broker, settings: &Stored) -> Vec<CreatableTopicConfigs> {
-    let settings = configs::of_new_topic(
-        &broker.local().map(LocalTopics::defaults).unwrap_or_default(),
-        settings,
-    );
+fn shown(controller: &LocalController, settings: &Stored) -> Vec<CreatableTopicConfigs> {
+    let settings = configs::of_new_topic(&controller.store.defaults(), settings);
     let settings = settings.into_iter().map(|setting| {
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_static_str(setting.name))
@@ -248,19 +220,24 @@ fn refuse<T>(code: Code, message: &str) -> Result<T, Refused> {
     Err((code, Some(message.to_owned())))
 }
 
-fn delete(broker: &Arc<Broker>, access: Access, request: DeleteTopicsRequest, answer: Responder) {
-    let broker = Arc::clone(broker);
-    let may_delete = broker.options.delete_topics;
+pub(super) fn delete(
+    controller: &Arc<LocalController>,
+    access: Access,
+    request: DeleteTopicsRequest,
+    answer: Responder,
+) {
+    let controller = Arc::clone(controller);
+    let may_delete = controller.options.delete_topics;
     let disabled = match answer.version() {
         ..3 => Code::InvalidRequest,
         _ => Code::TopicDeletionDisabled,
     };
-    Arc::clone(&broker).admin.run(move || {
+    Arc::clone(&controller).admin.run(move || {
         let by_name = request.topic_names.into_iter();
         let by_name = by_name.map(|name| DeleteTopicState::default().with_name(Some(name)));
         let responses = request.topics.into_iter().chain(by_name).map(|topic| {
             let name = topic.name.as_ref().map_or("", |name| name.as_str());
-            let found = broker.topics.find_allowed(
+            let found = controller.topics.find_allowed(
                 &access,
                 Operation::Delete,
                 TopicKey::of(name, topic.topic_id),
@@ -270,9 +247,9 @@ fn delete(broker: &Arc<Broker>, access: Access, request: DeleteTopicsRequest, an
             match found {
                 Ok(found) => {
                     let result = result.with_name(Some(found.name.clone())).with_topic_id(found.id);
-                    match broker.local().and_then(|local| local.delete(&found)) {
+                    match controller.store.delete(&found) {
                         Ok(()) => {
-                            broker.topic_deleted(&found.name);
+                            controller.topic_deleted(&found.name);
                             result
                         }
                         Err(error) => result.with_error_code(code_of(&error).code()),

@@ -2,16 +2,34 @@
 
 #![forbid(unsafe_code)]
 
-mod local;
-
 pub(crate) use crate::cluster::image::Topic;
-pub(crate) use local::LocalTopics;
 
 use crate::cluster::Published;
+use crate::error::Refused;
 use crate::security::{Access, Operation};
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use std::sync::Arc;
+
+/// Longest name of a topic.
+const NAME_BYTES_MAX: usize = 249;
+
+/// Whether a topic may have this name.
+pub(crate) fn check_name(name: &str) -> Result<(), Refused> {
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let why = match name {
+        "" => "the empty string is not allowed".to_owned(),
+        "." | ".." => format!("'{name}' is not allowed"),
+        _ if name.encode_utf16().count() > NAME_BYTES_MAX => {
+            format!("the length of '{name}' is longer than the max allowed length {NAME_BYTES_MAX}")
+        }
+        _ if !name.bytes().all(is_legal) => format!(
+            "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
+        ),
+        _ => return Ok(()),
+    };
+    Err((Code::InvalidTopicException, Some(format!("Topic name is invalid: {why}"))))
+}
 
 /// How a request names a topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,10 +1,9 @@
-//! CreatePartitions: gives a topic more partitions.
+//! CreatePartitions: gives a topic of a single broker more partitions.
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::LocalController;
 use super::topics::{PARTITIONS_MAX, check_replicas};
-use crate::broker::Broker;
 use crate::error::{Refused, described};
 use crate::net::Responder;
 use crate::security::{Access, Operation};
@@ -13,26 +12,20 @@ use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use loglane_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
-use loglane_protocol::messages::{ApiKey, CreatePartitionsRequest, CreatePartitionsResponse};
+use loglane_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use std::sync::Arc;
 
-pub(super) const APIS: &[Api] =
-    &[Api::new::<CreatePartitionsRequest>(ApiKey::CreatePartitions, |broker, request, answer| {
-        create(broker, request.access(broker), request.read()?, answer);
-        Ok(())
-    })];
-
-fn create(
-    broker: &Arc<Broker>,
+pub(super) fn create(
+    controller: &Arc<LocalController>,
     access: Access,
     request: CreatePartitionsRequest,
     answer: Responder,
 ) {
-    let broker = Arc::clone(broker);
-    Arc::clone(&broker).admin.run(move || {
+    let controller = Arc::clone(controller);
+    Arc::clone(&controller).admin.run(move || {
         let results = request.topics.iter().map(|topic| {
             let result = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
-            match create_some(&broker, &access, topic, request.validate_only) {
+            match create_some(&controller, &access, topic, request.validate_only) {
                 Ok(()) => result,
                 Err((code, message)) => result
                     .with_error_code(code.code())
@@ -44,13 +37,14 @@ fn create(
 }
 
 fn create_some(
-    broker: &Broker,
+    controller: &LocalController,
     access: &Access,
     topic: &CreatePartitionsTopic,
     validate_only: bool,
 ) -> Result<(), Refused> {
     let refuse = |code, message: String| Err((code, Some(message)));
-    let found = broker.topics.find_allowed(access, Operation::Alter, TopicKey::Name(&topic.name));
+    let found =
+        controller.topics.find_allowed(access, Operation::Alter, TopicKey::Name(&topic.name));
     let found = found.map_err(|code| (code, None))?;
     let (now, wanted) = (found.count(), topic.count);
     if wanted == now {
@@ -77,7 +71,7 @@ fn create_some(
             );
             return refuse(Code::InvalidReplicaAssignment, message);
         }
-        assignments.iter().try_for_each(|one| check_replicas(broker, &one.broker_ids))?;
+        assignments.iter().try_for_each(|one| check_replicas(controller, &one.broker_ids))?;
     }
     if more > PARTITIONS_MAX {
         let message = "Excessively large number of partitions per request.".to_owned();
@@ -85,9 +79,6 @@ fn create_some(
     }
     match validate_only {
         true => Ok(()),
-        false => broker
-            .local()
-            .and_then(|local| local.grow(&found, wanted.unsigned_abs()))
-            .map_err(described),
+        false => controller.store.grow(&found, wanted.unsigned_abs()).map_err(described),
     }
 }

@@ -11,7 +11,7 @@ use loglane_protocol::messages::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(crate) struct LocalTopics {
+pub(super) struct TopicStore {
     engine: Arc<Engine>,
     broker: BrokerId,
     image: Arc<Published>,
@@ -24,15 +24,15 @@ pub(crate) struct LocalTopics {
     unified: Mutex<BTreeSet<(String, String)>>,
 }
 
-impl LocalTopics {
+impl TopicStore {
     /// Publishes the topics of the directory. No log is opened for this.
-    pub(crate) fn open(
+    pub(super) fn open(
         engine: &Arc<Engine>,
         broker: BrokerId,
         image: &Arc<Published>,
         replicas: &Arc<Replicas>,
         defaults: Defaults,
-    ) -> loglane::Result<LocalTopics> {
+    ) -> loglane::Result<TopicStore> {
         let mut counts: BTreeMap<String, u32> = BTreeMap::new();
         for name in engine.partition_names() {
             let count = counts.entry(name.topic().to_owned()).or_default();
@@ -48,7 +48,7 @@ impl LocalTopics {
             topics.insert(name, engine.topic_id(name)?.unwrap_or_default(), Arc::clone(partitions));
         }
         image.change(|image| image.topics = topics);
-        Ok(LocalTopics {
+        Ok(TopicStore {
             engine: Arc::clone(engine),
             broker,
             image: Arc::clone(image),
@@ -60,7 +60,7 @@ impl LocalTopics {
     }
 
     /// Makes a topic and its partitions, and returns its id. An event loop must not call this, since many partitions take a while.
-    pub(crate) fn create(
+    pub(super) fn create(
         &self,
         name: &str,
         count: u32,
@@ -82,12 +82,12 @@ impl LocalTopics {
     }
 
     /// What topics have without settings of their own.
-    pub(crate) fn defaults(&self) -> Arc<Defaults> {
+    pub(super) fn defaults(&self) -> Arc<Defaults> {
         Arc::clone(&self.defaults.read())
     }
 
     /// Makes these dynamic defaults hold for all topics.
-    pub(crate) fn change_defaults(&self, changed: [(Source, &Values); 2]) -> loglane::Result<()> {
+    pub(super) fn change_defaults(&self, changed: [(Source, &Values); 2]) -> loglane::Result<()> {
         let mut defaults = self.defaults.write();
         *defaults = Arc::new(defaults.changed(changed));
         let image = self.image.load();
@@ -95,7 +95,7 @@ impl LocalTopics {
     }
 
     /// Changes the settings that a topic has of its own.
-    pub(crate) fn configure(&self, name: &str, change: &SettingsChange) -> loglane::Result<()> {
+    pub(super) fn configure(&self, name: &str, change: &SettingsChange) -> loglane::Result<()> {
         let defaults = self.defaults.read();
         // The topic may come to inherit a default that cannot be served, so nothing is deleted in between.
         give_defaults(&self.engine, &defaults.paused(), [name])?;
@@ -104,7 +104,7 @@ impl LocalTopics {
     }
 
     /// Gives a topic more partitions, so that it has `count` in total. It gets all of them or none.
-    pub(crate) fn grow(&self, topic: &Topic, count: u32) -> loglane::Result<()> {
+    pub(super) fn grow(&self, topic: &Topic, count: u32) -> loglane::Result<()> {
         let name = topic.name.as_str();
         let _change = self.change(name)?;
         self.engine.grow_topic(name, count)?;
@@ -113,7 +113,7 @@ impl LocalTopics {
     }
 
     /// Deletes a topic. Requests no longer find the topic as soon as this call has begun.
-    pub(crate) fn delete(&self, topic: &Topic) -> loglane::Result<()> {
+    pub(super) fn delete(&self, topic: &Topic) -> loglane::Result<()> {
         let _change = self.change(&topic.name)?;
         self.image.change(|image| image.topics.remove(topic));
         self.replicas.forget(topic);
@@ -132,7 +132,7 @@ impl LocalTopics {
     }
 
     /// Another topic whose name differs only in dots and underscores. Kafka's metrics would mix the two up.
-    pub(crate) fn colliding(&self, name: &str) -> Option<String> {
+    pub(super) fn colliding(&self, name: &str) -> Option<String> {
         let (wanted, _) = unified(name)?;
         let all = self.unified.lock();
         let (first, other) = all.range((wanted.clone(), String::new())..).next()?;

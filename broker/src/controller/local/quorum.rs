@@ -1,34 +1,22 @@
-//! DescribeQuorum: who decides about the cluster, as tools show it. This broker does, alone.
+//! DescribeQuorum: who decides about the cluster, as tools show it. A single broker does, alone.
 
 #![forbid(unsafe_code)]
 
-use super::Api;
-use crate::broker::Broker;
-use crate::security::Operation;
+use super::LocalController;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::describe_quorum_response::{
     Node, PartitionData, ReplicaState, TopicData,
 };
 use loglane_protocol::messages::{
-    ApiKey, BrokerId, DescribeQuorumRequest, DescribeQuorumResponse, TopicName,
+    BrokerId, DescribeQuorumRequest, DescribeQuorumResponse, TopicName,
 };
 
 /// Where Kafka's controllers keep what they decide. There is no such topic here, and so it has no records.
 const METADATA: &str = "__cluster_metadata";
 
-pub(super) const APIS: &[Api] =
-    &[Api::new::<DescribeQuorumRequest>(ApiKey::DescribeQuorum, |broker, request, answer| {
-        let response = match request.access(broker).cluster(Operation::Describe) {
-            Ok(()) => describe(broker, request.read()?, answer.version()),
-            Err(code) => DescribeQuorumResponse::default().with_error_code(code.code()),
-        };
-        answer.send(&response);
-        Ok(())
-    })];
-
-fn describe(
-    broker: &Broker,
+pub(super) fn describe(
+    controller: &LocalController,
     request: DescribeQuorumRequest,
     version: i16,
 ) -> DescribeQuorumResponse {
@@ -47,9 +35,10 @@ fn describe(
         });
         return DescribeQuorumResponse::default().with_topics(topics.collect());
     }
-    let id = BrokerId(broker.options.node_id);
-    let voter =
-        ReplicaState::default().with_replica_id(id).with_last_caught_up_timestamp(broker.now_ms());
+    let id = BrokerId(controller.options.node_id);
+    let voter = ReplicaState::default()
+        .with_replica_id(id)
+        .with_last_caught_up_timestamp(controller.clock.now_ms());
     let partition = PartitionData::default()
         .with_error_message(None)
         .with_leader_id(id)

@@ -2,8 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::configs::{LOGGER, check_broker, refuse};
-use crate::broker::Broker;
+use super::resources::{LOGGER, check_broker, refuse};
 use crate::configs::{Change, Source};
 use crate::error::Refused;
 use loglane_protocol::ResponseError as Code;
@@ -152,7 +151,7 @@ impl<'a> Wanted<'a> {
     }
 
     /// Whether settings of brokers are changed for this one or for all.
-    pub(super) fn level(&self, broker: &Broker) -> Result<Source, Refused> {
+    pub(super) fn level(&self, broker: i32) -> Result<Source, Refused> {
         if self.name.is_empty() {
             return Ok(Source::ChangedForAll);
         }
