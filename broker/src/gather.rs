@@ -1,4 +1,4 @@
-//! One answer from several results, such as those of several partitions.
+//! Collects several results for one response, such as those of several partitions.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! A connection to another node of the cluster, for one thread: it sends a request and waits for the response.
+//! A blocking connection to another node: it negotiates API versions, logs in, and sends one request at a time (Kafka's `KafkaChannel` and
+//! `NodeApiVersions`).
 
 #![forbid(unsafe_code)]
 
@@ -8,7 +9,7 @@ use crate::runtime::{self, Interrupt};
 use crate::security::{OwnLogin, SaslClient};
 use bytes::{Bytes, BytesMut};
 use loglane_protocol::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader,
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader,
     SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use loglane_protocol::{Message, Request, StrBytes, VersionRange};
@@ -60,7 +61,7 @@ struct Cancellation {
 }
 
 impl Cancellation {
-    /// The patience of a thread that waits for this time at most.
+    /// Interrupts a wait after this time, or when it is cancelled.
     fn after(&self, time: Duration) -> impl Fn() -> io::Result<()> {
         let until = runtime::now() + time;
         move || {
@@ -224,6 +225,11 @@ impl NodeApiVersions {
             io::Error::new(ErrorKind::Unsupported, why)
         })
     }
+}
+
+/// Kafka's name of an API, for the log.
+pub(super) fn api_name<R: Request>() -> String {
+    ApiKey::try_from(R::KEY).map_or_else(|_| format!("API {}", R::KEY), |key| format!("{key:?}"))
 }
 
 /// A request with its header.

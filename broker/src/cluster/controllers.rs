@@ -1,16 +1,16 @@
-//! Which controller is the active one, and how requests reach it.
+//! Which controller is the active one, and how requests reach it (Kafka's `NodeToControllerChannelManager`).
 //!
 //! ```text
-//! log/ ── learns who leads ─▶ Controllers ◀── asks who leads ── Line: registration, heartbeats, forwarding
+//! log/ ── learns who leads ─▶ Controllers ◀── asks who leads ── ControllerChannel: registration, heartbeats, forwarding
 //! ```
 //!
-//! A controller may fall silent without closing its connections. So a line stops waiting for it as soon as another one is known to lead.
+//! A controller may fall silent without closing its connections. So a channel stops waiting for it as soon as another one is known to lead.
 
 #![forbid(unsafe_code)]
 
 use super::End;
 use super::client::{Backoff, Client, Destination};
-use super::connection::{Address, ClientSecurity, Connection, NodeApiVersions};
+use super::connection::{Address, ClientSecurity, Connection, NodeApiVersions, api_name};
 use crate::runtime;
 use crate::sync::Mutex;
 use loglane_protocol::Request;
@@ -23,7 +23,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A thread that pauses looks this often whether the reason for that is gone.
+/// A thread that pauses checks this often whether the reason for that is gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The controller that leads the others, as the metadata log has told.
@@ -182,7 +182,7 @@ impl ControllerChannel {
             if runtime::now() + pause >= until || self.to.pause_unless(pause, has_moved) {
                 return Err(why);
             }
-            tracing::debug!(%why, api = R::KEY, "a request to the active controller has failed; retrying");
+            tracing::debug!(%why, "{} failed; retrying", api_name::<R>());
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Hands requests of clients on to the active controller, in envelopes that say who the client is.
+//! Forwards requests of clients to the active controller, in envelopes that name the client (Kafka's `ForwardingManager`).
 
 #![forbid(unsafe_code)]
 
-use super::connection::{encode_request, read};
+use super::connection::{api_name, encode_request, read};
 use super::controllers::{ControllerChannel, Controllers, FromController};
 use super::sender::{SendThread, Unbatched};
 use crate::net::Responder;
@@ -107,7 +107,7 @@ impl Forwarder {
         let until = runtime::now() + REQUEST_TIMEOUT;
         self.0.send(Unbatched(move |channel: &mut ControllerChannel| {
             callback(channel.call(&request, until).map_err(|why| {
-                tracing::warn!(%why, api = R::KEY, "a request to the active controller has failed");
+                tracing::warn!(%why, "{} to the active controller failed", api_name::<R>());
                 Code::RequestTimedOut
             }));
         }));

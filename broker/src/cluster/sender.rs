@@ -7,7 +7,7 @@
 
 use super::End;
 use super::client::{Client, Destination};
-use super::connection::{Address, Connection};
+use super::connection::{Address, Connection, api_name};
 use super::fetchers::Replication;
 use crate::runtime::{self, JoinHandle};
 use crate::sync::{Mutex, Receiver, Sender, channel};
@@ -62,13 +62,9 @@ impl BrokerClient {
 
     /// `None` if the request fails, which is logged. The caller finds the leader or the coordinator anew before it retries.
     pub(crate) fn call<R: Request>(&mut self, request: &R) -> Option<R::Response> {
-        let (broker, api) = (self.broker().0, R::KEY);
+        let broker = self.broker().0;
         let response = self.try_call(request);
-        response
-            .inspect_err(
-                |why| tracing::warn!(broker, api, %why, "a request to another broker has failed"),
-            )
-            .ok()
+        response.inspect_err(|why| tracing::warn!(broker, %why, "{} failed", api_name::<R>())).ok()
     }
 }
 

@@ -1,4 +1,5 @@
-//! The bytes of a connection to another node: as they are, or encrypted. No call waits long without asking its [`Interrupt`].
+//! The bytes of a connection to another node, in plain text or with TLS (Kafka's `TransportLayer`). No call waits long without asking its
+//! [`Interrupt`].
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! Limits of replication that administrators set while they move partitions: `follower.replication.throttled.rate` and the like. They hold for
-//! replicas that are not in sync. Others go on, so that nothing leaves the in-sync set because of a limit.
+//! Replication throttles, such as `follower.replication.throttled.rate` (Kafka's `ReplicationQuotaManager`). They apply only to replicas outside the
+//! ISR, so that a throttle never shrinks it.
 
 #![forbid(unsafe_code)]
 
@@ -42,7 +42,7 @@ impl Throttle {
         Throttle { broker: broker.to_string(), rate, replicas, used }
     }
 
-    /// Whether the limit holds for a replica.
+    /// Whether the throttle applies to a replica.
     pub(crate) fn is_for(&self, image: &Image, topic: &str, partition: i32) -> bool {
         let settings = image.policies.settings.get(&(OF_TOPIC, topic.to_owned()));
         let replicas = settings.and_then(|settings| settings.get(self.replicas));
@@ -68,7 +68,7 @@ impl Throttle {
         used.left < 0.0
     }
 
-    /// Counts bytes of replicas that the limit holds for.
+    /// Counts bytes of replicas that the throttle applies to.
     pub(crate) fn use_up(&self, bytes: usize) {
         self.used.lock().left -= bytes as f64;
     }

@@ -1,4 +1,4 @@
-//! Makes batches of the changes of a coordinator, and reads them back.
+//! Builds batches of a coordinator's records, and maps the errors of their append (Kafka's `CoordinatorPartitionWriter`).
 
 #![forbid(unsafe_code)]
 

@@ -1,8 +1,8 @@
-//! One partition of a coordinator's topic, with the state that the coordinator has made of its records.
+//! One partition of a coordinator's topic: it loads the shard, and runs tasks on it one at a time (Kafka's `CoordinatorRuntime`).
 //!
 //! ```text
 //! run ─▶ Inbox ─▶ not loaded ─▶ the task waits while another thread reads the partition
-//!                 loaded     ─▶ Turn, for one task at a time
+//!                 loaded     ─▶ ShardContext, for one task at a time
 //!                 resigned   ─▶ NOT_COORDINATOR
 //! ```
 //!
@@ -36,7 +36,7 @@ pub(crate) trait CoordinatorShard: Sized + Send + 'static {
     /// Continues what was under way when the broker ended. This runs after the state is loaded, and before the tasks that have waited.
     fn on_loaded(shard: &mut ShardContext<'_, Self>);
 
-    /// Ends what is under way, since the topic was deleted or there was an election. This is the last turn, and it can store nothing.
+    /// Ends what is under way, since the topic was deleted or there was an election. This is the last task, and it can store nothing.
     fn on_unloaded(shard: &mut ShardContext<'_, Self>);
 
     /// Runs at the time that [`ShardContext::set_timer`] was given.
@@ -50,8 +50,8 @@ pub(crate) struct CoordinatorPartition<S: CoordinatorShard> {
     topic: Arc<Topic>,
     index: i32,
     context: Weak<Context>,
-    /// In a cluster: whether this broker led the partition when the part was made. It is an error after the coordinator has resigned, so that the
-    /// part does not keep the log open.
+    /// In a cluster: whether this broker led the partition when this was made. It is an error after the coordinator has resigned, so that the
+    /// log does not stay open.
     elected: Option<Mutex<Result<Leader, Code>>>,
     pub(crate) with: S::With,
     inbox: Mutex<Inbox<S>>,
@@ -105,7 +105,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
         })
     }
 
-    /// Whether this broker is the coordinator, and has been since the part was made.
+    /// Whether this broker is the coordinator, and has been since this was made.
     pub(crate) fn is_here(&self) -> bool {
         self.elected().is_none_or(|elected| elected.is_ok_and(|leader| leader.is_current()))
     }
@@ -114,7 +114,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
         self.elected.as_ref().map(|elected| elected.lock().clone())
     }
 
-    /// Whether the part can go on for this topic. If not, a new one takes its place.
+    /// Whether this can go on for this topic. If not, a new one takes its place.
     pub(super) fn is_valid_for(&self, topic: &Topic, context: &Context) -> bool {
         let is_elected = || context.elected(topic, self.index).is_some_and(|now| now.is_ok());
         self.topic.id == topic.id
@@ -145,7 +145,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
         }
     }
 
-    /// Goes on with work that an earlier turn has begun, unless the coordinator has resigned. No request may wait for this task.
+    /// Goes on with work that an earlier task has begun, unless the coordinator has resigned. No request may wait for this task.
     pub(crate) fn resume(
         self: &Arc<Self>,
         task: impl FnOnce(&mut ShardContext<'_, S>) + Send + 'static,
@@ -222,7 +222,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
                 return;
             };
             drop(inbox);
-            // The replica learns of an election before the part is told.
+            // The replica learns of an election before the coordinator does.
             if !self.is_here() {
                 phase = self.end(context, phase);
             }

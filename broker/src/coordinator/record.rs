@@ -1,5 +1,5 @@
-//! The keys and values of a coordinator's records. Each is a number and one of Kafka's messages: the number of a key is the kind of the record,
-//! and that of a value is the version of its message.
+//! The keys and values of a coordinator's records (Kafka's `CoordinatorRecordSerde`). A key is a record type and a message, and a value is a version
+//! and a message.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! A task has its turn: it may change the state of a partition, append records about that, and set an alarm.
+//! What a task has while it runs on a shard: the state, the log for its records, and a timer (Kafka's `CoordinatorTimer`).
 
 #![forbid(unsafe_code)]
 
@@ -10,7 +10,7 @@ use crate::leader::Leader;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// An alarm is set for this time ahead at most. An alarm that is no longer needed cannot be taken back, but it is over soon.
+/// A timer is set for this time ahead at most. A timer cannot be cancelled, but it is over soon.
 const TIMER_MS_MAX: i64 = 10_000;
 
 pub(crate) struct ShardContext<'a, S: CoordinatorShard> {
@@ -24,7 +24,7 @@ pub(crate) struct ShardContext<'a, S: CoordinatorShard> {
 pub(super) struct ShardLog<S: CoordinatorShard> {
     pub(super) leader: Leader,
     pub(super) writes: Writes<S>,
-    /// When the next alarm is, on the steady clock.
+    /// When the timer fires, on the steady clock.
     timer_ms: Option<i64>,
 }
 
@@ -43,7 +43,7 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
         &self.log.leader
     }
 
-    /// Calls [`CoordinatorShard::on_timer`] at this time on the steady clock, or sooner: an alarm that is earlier takes its place.
+    /// Calls [`CoordinatorShard::on_timer`] at this time on the steady clock, or sooner: an earlier timer takes its place.
     pub(crate) fn set_timer(&mut self, due_ms: i64) {
         if self.log.timer_ms.is_some_and(|timer_ms| timer_ms <= due_ms) {
             return;

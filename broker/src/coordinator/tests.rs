@@ -42,7 +42,7 @@ impl CoordinatorShard for Values {
 
 type Answer = Receiver<Result<(), Code>>;
 
-/// Adds values as one change. Its undo fails the test unless all later changes are undone before.
+/// Adds values as one change. Its undo fails the test unless all later changes are rolled back before.
 fn add(shard: &mut ShardContext<'_, Values>, values: &[&str], may_postpone: bool) -> Answer {
     let values: Vec<Bytes> = values.iter().map(|value| value.to_string().into()).collect();
     let changes: Vec<_> = values.iter().map(|value| (Bytes::new(), Some(value.clone()))).collect();

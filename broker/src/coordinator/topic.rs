@@ -1,4 +1,4 @@
-//! The topic of a coordinator: which partition has a key, and what the coordinator has for each partition.
+//! The internal topic of a coordinator: which partition has a key, and which partitions this broker coordinates.
 
 #![forbid(unsafe_code)]
 
@@ -48,7 +48,7 @@ impl<S: CoordinatorShard> InternalTopic<S> {
         InternalTopic { name, partitions: RwLock::new(partitions) }
     }
 
-    /// Returns what the coordinator has for each partition, in order. The list is empty if the topic does not exist. The parts of a deleted
+    /// Returns what the coordinator has for each partition, in order. The list is empty if the topic does not exist. The partitions of a deleted
     /// topic and of an earlier epoch resign, and new ones get `with`.
     pub(crate) fn partitions(
         &self,
@@ -102,7 +102,7 @@ fn load_from<S: CoordinatorShard>(partitions: Arc<[Arc<CoordinatorPartition<S>>]
     Arc::clone(partition).run(move |_| load_from(partitions, at + 1));
 }
 
-/// The part that has a key. `None` if the topic does not exist.
+/// The partition that has a key. `None` if the topic does not exist.
 pub(crate) fn find_partition<'p, S: CoordinatorShard>(
     partitions: &'p [Arc<CoordinatorPartition<S>>],
     key: &str,

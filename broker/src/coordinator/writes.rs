@@ -1,16 +1,17 @@
-//! The changes of a coordinator on their way into its log, and what happens if the log does not take them.
+//! Appends the changes of a coordinator, completes their requests when they are committed, and rolls them back if the append fails (Kafka's
+//! `CoordinatorRuntime` and `SnapshottableCoordinator`).
 //!
 //! ```text
-//! store ─▶ unwritten ── one append at a time ─▶ written ── the ISR has it ─▶ Fate::Committed
-//!   │          ├── the append fails ─▶ Fate::Undone, from the last change to the first
+//! store ─▶ unwritten ── one append at a time ─▶ written ── the ISR has it ─▶ Committed
+//!   │          ├── the append fails ─▶ RolledBack, from the last change to the first
 //!   │          └── the disk is full ─▶ postponed, if the change allows that: it is answered, and written later
-//!   └── too large ─▶ Fate::Undone, at once
+//!   └── too large ─▶ RolledBack, at once
 //! ```
 //!
 //! A change may build on any change before it. So the next append begins only when the last one has succeeded, and has all changes that have
 //! come meanwhile. The log therefore never has a change without those that it builds on.
 //!
-//! A written change is never undone, since another leader may find it. If the ISR takes too long, its request fails and the change stays, as in
+//! A written change is never rolled back, since another leader may find it. If the ISR takes too long, its request fails and the change stays, as in
 //! Kafka (`CoordinatorRuntime`).
 
 #![forbid(unsafe_code)]
@@ -27,17 +28,17 @@ use std::time::Duration;
 
 /// An append takes no further changes when it has this size.
 const APPEND_BYTES: usize = 1 << 20;
-/// The postponed changes of a partition have this size at most. Further ones are undone.
+/// The postponed changes of a partition have this size at most. Further ones are rolled back.
 const POSTPONED_BYTES_MAX: usize = 16 << 20;
-/// Without further requests, postponed changes and late commits are looked at after this time.
+/// Without further requests, postponed changes and late commits are retried after this time.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
-/// What has become of a change.
+/// The outcome of a write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum WriteOutcome {
     /// With the offset of its last record.
     Committed(i64),
-    /// The log does not have it, and the state has to be as it was before. All later changes are undone already.
+    /// The log does not have it, and the state has to be as it was before. All later changes are rolled back already.
     RolledBack,
 }
 
@@ -92,8 +93,8 @@ impl<S: CoordinatorShard> Writes<S> {
 impl<S: CoordinatorShard> ShardContext<'_, S> {
     /// Appends the records of a change in one batch.
     ///
-    /// `settle` runs when the fate of the change is known, however long that takes. It does not run after the coordinator has resigned, since
-    /// the state is dropped then. `answer` always runs: after `settle`, or before it with an error. Both may run before this returns.
+    /// `settle` runs when the outcome of the change is known, however long that takes. It does not run after the coordinator has resigned, since the
+    /// state is dropped then. `answer` always runs: after `settle`, or before it with an error. Both may run before this returns.
     pub(crate) fn store(
         &mut self,
         changes: &[Change],
@@ -252,7 +253,7 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
         self.retry_later();
     }
 
-    /// The log has nothing of the append. Each unwritten change is undone or postponed.
+    /// The log has nothing of the append. Each unwritten change is rolled back or postponed.
     fn was_refused(&mut self, why: AppendError) {
         let (writes, code) = (&mut self.log.writes, why.code());
         writes.appending = 0;

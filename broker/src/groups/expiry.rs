@@ -1,7 +1,7 @@
-//! Offsets that nobody uses any more are deleted, and then the groups that had them.
+//! Expires committed offsets, and then the groups that had them (Kafka's `OffsetMetadataManager`).
 //!
-//! What is deleted here is the place of a group, so this waits rather too long than not long enough: what was used since the start of the
-//! broker is as old as the steady clock says, and dates count only for what is older, and not while the clock is being set.
+//! What is deleted here is the position of a group, so this waits rather too long than not long enough: what was used since the start of the broker
+//! is as old as the steady clock says, and dates count only for what is older, and not while the clock is being set.
 
 #![forbid(unsafe_code)]
 
@@ -28,7 +28,9 @@ pub(super) fn schedule(groups: &Arc<Groups>, watch: DateWatch) {
 /// Deletes what is too old.
 fn expire_offsets(groups: &Groups, watch: &DateWatch) {
     if watch.was_set(&*groups.context.clock) {
-        return tracing::info!("the clock was set: offsets of groups expire from the next look on");
+        return tracing::info!(
+            "the clock was set: offsets of groups expire from the next check on"
+        );
     }
     let expire = |shard: Result<&mut ShardContext<'_>, _>| {
         if let Ok(shard) = shard {
@@ -100,7 +102,7 @@ fn is_expired(
         return is_old && !group.is_subscribed_to(topic);
     };
     match group.protocol_type() {
-        // It only keeps offsets, for a client that shares out its work by itself.
+        // It only keeps offsets, for a client that assigns partitions to itself.
         None => is_old,
         // Until it was empty, its members used them.
         Some(_) if group.state() == GroupState::Empty => {

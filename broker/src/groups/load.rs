@@ -1,4 +1,4 @@
-//! Reads a partition of `__consumer_offsets` when it is first needed.
+//! Loads a partition of `__consumer_offsets` (Kafka's `CoordinatorLoaderImpl`).
 
 #![forbid(unsafe_code)]
 

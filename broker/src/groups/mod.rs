@@ -1,12 +1,12 @@
-//! Consumer groups and the offsets that they commit, kept in `__consumer_offsets` as Kafka keeps them.
+//! The group coordinator: groups and their committed offsets, kept in `__consumer_offsets` (Kafka's `GroupCoordinatorService`).
 //!
 //! ```text
-//! api ─▶ Groups ─▶ Coordinator ─▶ Turn ─▶ Table ─▶ Classic   who is in a group, and who reads what
-//!                  one for each    │            ├▶ ConsumerGroup   the same in the consumer protocol
-//!                  partition       │            ├▶ StreamsGroup    which tasks of an application it runs
-//!                                  │            ├▶ ShareGroup   which partitions the workers of a queue read
-//!                                  ▼            └▶ Offsets   how far each partition was read
-//!                              __consumer_offsets, in records of `records`
+//! api ─▶ Groups ─▶ Coordinator ─▶ handlers ─▶ Table ─▶ ClassicGroup    the members, and which partitions each reads
+//!                  one for each      │              ├▶ ConsumerGroup   the same in the consumer protocol
+//!                  partition         │              ├▶ StreamsGroup    which tasks of an application each member runs
+//!                                    │              ├▶ ShareGroup      which partitions share consumers read
+//!                                    ▼              └▶ Offsets         the committed offsets
+//!                                __consumer_offsets, in records of `records`
 //! ```
 //!
 //! If an answer tells that something is stored, it is on disk before the answer is sent. Only who is in a group may stay in memory
@@ -71,7 +71,7 @@ impl Groups {
         expiry::schedule(self, DateWatch::new(&*self.context.clock));
     }
 
-    /// Runs a task in the turn of the partition that has this group. The task may run on any thread, and must not wait.
+    /// Runs a task on the shard of the partition that has this group. The task may run on any thread, and must not wait.
     pub(crate) fn run(
         self: &Arc<Groups>,
         group: &str,
@@ -92,7 +92,7 @@ impl Groups {
         });
     }
 
-    /// Runs a task in the turn of each partition that this broker coordinates, and calls `done` with the results. A partition whose coordinator
+    /// Runs a task on the shard of each partition that this broker coordinates, and calls `done` with the results. A partition whose coordinator
     /// resigns meanwhile has no result.
     pub(crate) fn run_all<T: Send + 'static>(
         &self,

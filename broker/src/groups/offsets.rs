@@ -1,4 +1,4 @@
-//! The offsets of one group: those that are valid, and those that wait for the disk or for their transaction.
+//! The offsets of one group: those that are committed, and those that wait for the log or for their transaction (Kafka's `OffsetMetadataManager`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! How far groups have read, for whoever watches the broker.
+//! The committed offsets of all groups, from which the monitor computes their lag.
 
 #![forbid(unsafe_code)]
 
@@ -15,8 +15,8 @@ pub(crate) struct GroupOffset {
 }
 
 impl Groups {
-    /// Gathers what all groups have committed. Those of one partition of `__consumer_offsets` have their turn for at most
-    /// `max` offsets, so that requests behind it need not wait.
+    /// Gathers what all groups have committed. Those of one partition of `__consumer_offsets` give at most `max` offsets, so that requests behind it
+    /// need not wait.
     pub(crate) fn progress(
         &self,
         max: usize,

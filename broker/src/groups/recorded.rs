@@ -1,6 +1,6 @@
-//! Groups of which the log has many records: how their changes are stored, and undone if the log does not take them.
+//! Stores the changes of consumer, streams and share groups, and rolls them back if the append fails (Kafka's `SnapshotRegistry`).
 //!
-//! Such a group keeps a copy of its records. A change is undone in this copy, and the group is then read from it as from the log.
+//! Such a group keeps a copy of its records. A change is rolled back in this copy, and the group is then read from it as from the log.
 
 #![forbid(unsafe_code)]
 
@@ -61,7 +61,7 @@ pub(super) trait Recorded: Sized {
     /// Records that say all of it.
     fn all(&self) -> Changes<Self::RecordKey>;
 
-    /// Takes over what no record says, such as when sessions end, from the group as it was before an undo.
+    /// Takes over what no record says, such as when sessions end, from the group as it was before a rollback.
     fn keep_transient_state(&mut self, before: Self);
 }
 
@@ -156,7 +156,7 @@ impl ShardContext<'_> {
         group.records.iter().for_each(|(key, value)| table.replay(0, None, key, Some(value), now));
         let read = table.groups.remove(id).unwrap_or_default().members;
         let undone = std::mem::replace(&mut group.members, read);
-        // A member whose removal is undone gets a new session. The others keep theirs.
+        // A member whose removal is rolled back gets a new session. The others keep theirs.
         self.expect_members(id);
         match (self.group(id).map(|group| &mut group.members), undone) {
             (Some(Members::Consumer(group)), Members::Consumer(undone)) => {

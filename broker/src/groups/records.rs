@@ -1,5 +1,5 @@
-//! The records of `__consumer_offsets`, byte for byte as Kafka 4.3.1 writes them. A key begins with the kind of the
-//! record, a value with its version.
+//! The records of `__consumer_offsets`, byte for byte as Kafka 4.3.1 writes them (Kafka's `GroupCoordinatorRecordSerde`). A key begins with the
+//! record type, a value with its version.
 //!
 //! | kind | key | value |
 //! |---|---|---|

@@ -1,4 +1,4 @@
-//! Answers to JoinGroup and SyncGroup, as each version of them has it.
+//! Responses to JoinGroup and SyncGroup, for each version of them (Kafka's `JoinGroupResponse` and `SyncGroupResponse`).
 
 #![forbid(unsafe_code)]
 

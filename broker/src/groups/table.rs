@@ -1,4 +1,4 @@
-//! The groups of one partition of `__consumer_offsets`, as its records say.
+//! The groups of one partition of `__consumer_offsets`, and the replay of its records (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -24,7 +24,7 @@ pub(crate) enum Members {
     Consumer(Box<ConsumerGroup>),
     /// Threads of an application of Kafka Streams.
     Streams(Box<StreamsGroup>),
-    /// Workers of a queue.
+    /// Share consumers.
     Share(Box<ShareGroup>),
 }
 
@@ -153,7 +153,7 @@ impl Group {
         }
     }
 
-    /// When somebody in it is late.
+    /// When somebody in it expires.
     pub(super) fn next_due_ms(&self) -> Option<i64> {
         match &self.members {
             Members::Classic(group) => group.next_due_ms(),

@@ -1,4 +1,5 @@
-//! Finds the batches for a worker, and locks their records. It reads only the headers of batches: the records go out by sendfile.
+//! Finds the batches for a share consumer, and acquires their records (Kafka's `SharePartition`). It reads only the headers of batches: the records
+//! go out by sendfile.
 
 #![forbid(unsafe_code)]
 
@@ -10,10 +11,10 @@ use loglane_protocol::StrBytes;
 use loglane_protocol::messages::share_fetch_response::AcquiredRecords;
 use std::ops::Range;
 
-/// A worker gets at most this much of a partition at a time, or one larger batch.
+/// A consumer gets at most this much of a partition at a time, or one larger batch.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// What a worker asks for.
+/// What a consumer asks for.
 #[derive(Clone, Copy)]
 pub(crate) struct AcquireLimits {
     pub(crate) records: i64,
@@ -41,12 +42,12 @@ pub(crate) enum Availability {
     Enough,
 }
 
-/// Batches that were found without the lock of their queue.
+/// Batches that were found without the lock of their share partition.
 pub(super) struct FetchedBatches {
     lease: Lease,
-    /// The offsets that the worker gets, as far as they are still free.
+    /// The offsets that the consumer gets, as far as they are still free.
     ranges: Vec<Range<i64>>,
-    /// The offsets that have nothing for workers.
+    /// The offsets that have nothing for consumers.
     skipped: Vec<Range<i64>>,
 }
 
@@ -116,7 +117,7 @@ pub(super) fn find(
             position: 0,
             fault,
         })?;
-        // As with Kafka, a worker gets the markers of transactions too, and acknowledges them as gaps.
+        // As with Kafka, a consumer gets the markers of transactions too, and acknowledges them as gaps.
         let is_wanted =
             header.attributes.is_control() || header.is_visible(lease.aborted_transactions());
         let has_work = header.record_count > 0 && is_wanted;
@@ -132,7 +133,7 @@ pub(super) fn find(
     } else {
         skipped.push(next..lease.next_offset().0);
     }
-    // A worker takes a locked offset without a record for a gap, so it must get none that the lease does not cover.
+    // A consumer takes a locked offset without a record for a gap, so it must get none that the lease does not cover.
     let end =
         next.min(lease.next_offset().0).min(if limits.is_strict { offsets.end } else { i64::MAX });
     ranges.push(from..end);

@@ -1,8 +1,8 @@
-//! The share coordinator: one partition of `__share_group_state`, in Kafka's own records.
+//! The share coordinator of one partition of `__share_group_state` (Kafka's `ShareCoordinatorShard`).
 //!
 //! | kind | key | value |
 //! |---|---|---|
-//! | 0 | group, topic id, partition | a snapshot of the progress, or a tombstone |
+//! | 0 | group, topic id, partition | a snapshot of the state, or a tombstone |
 //! | 1 | the same | an update, which is added to the snapshot |
 //!
 //! Updates have no key of their own, so the topic is not compacted. From time to time the coordinator writes all snapshots anew, and deletes the
@@ -126,7 +126,7 @@ impl ShareCoordinatorShard {
         Some(())
     }
 
-    /// Carries an order out in memory, and returns the record of it.
+    /// Executes a request in memory, and returns the record of it.
     pub(super) fn change(
         &mut self,
         key: &SharePartitionKey,
@@ -211,7 +211,7 @@ fn written(kind: i16, key: &SharePartitionKey) -> Bytes {
 }
 
 impl ShardContext<'_> {
-    /// Carries an order out. `done` runs when its record is committed.
+    /// Executes a request. `done` runs when its record is committed.
     pub(super) fn execute(
         &mut self,
         key: &SharePartitionKey,
@@ -233,7 +233,7 @@ impl ShardContext<'_> {
             return done(Err(Code::UnknownTopicOrPartition));
         }
         if api == PersisterApi::Summary {
-            // A group must not learn of a state that may still be undone.
+            // A group must not learn of a state that may still be rolled back.
             let outcome = outcome(self.state);
             return self.after_all(move |_, stored| done(stored.map(|()| outcome)));
         }
@@ -294,7 +294,7 @@ impl ShardContext<'_> {
                 if !stored.contains(&false)
                     && let Err(error) = leader.log().delete_records_durable(end)
                 {
-                    tracing::warn!(%error, "old records of __share_group_state stay for now");
+                    tracing::warn!(%error, "cannot prune __share_group_state; the next pruning deletes its old records");
                 }
             });
         });

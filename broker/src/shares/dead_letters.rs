@@ -1,7 +1,7 @@
-//! Brings dead letters to the topic that a group names for them.
+//! Produces dead letters to the dead-letter topic of their group (Kafka's `ShareGroupDLQ`).
 //!
 //! A record is archived when its letter is committed. Until then it stays in the state `ARCHIVING`, which the coordinator stores, and the leader
-//! tries again: also if the topic is missing or takes no letters, and also after the last worker has gone. After a crash a letter may be there
+//! tries again: also if the topic is missing or takes no letters, and also after the last consumer has gone. After a crash a letter may be there
 //! twice.
 
 #![forbid(unsafe_code)]
@@ -47,8 +47,8 @@ enum Target {
 }
 
 impl Shares {
-    /// Stores letters. `done` gets the offset below which the records need no letter any more. If that is not their end, the queue is told when
-    /// to try again. This waits for the disk.
+    /// Stores letters. `done` gets the offset below which the records need no letter any more. If that is not their end, the share partition is told
+    /// when to try again. This waits for the disk.
     pub(super) fn send_letters(
         self: &Arc<Shares>,
         key: SharePartitionKey,
@@ -104,7 +104,7 @@ impl Shares {
         }
     }
 
-    /// Has a share partition try its letters again after a while. The timer does not keep the queue, so that a reset of the offsets holds.
+    /// Has a share partition try its letters again after a while. The timer does not keep the share partition, so that a reset of the offsets holds.
     pub(super) fn retry_letters(self: &Arc<Shares>, key: SharePartitionKey) {
         if !self.retries.due.lock().insert(key.clone()) {
             return;
@@ -122,7 +122,7 @@ impl Shares {
         if context.elected(&topic, key.partition).is_some_and(|elected| elected.is_err()) {
             return;
         }
-        // Loading a queue costs a record of the coordinator, so it waits until the letters have a place.
+        // Loading a share partition costs a record of the coordinator, so it waits until the letters have a place.
         if let Err(why) = target_of(&context, &key.group) {
             self.log_failure(&key.group, why);
             return self.retry_letters(key);

@@ -1,4 +1,4 @@
-//! The states of share partitions in a directory, for the program: it reads them beside a broker, and changes them while none runs.
+//! The share states in a directory, for the commands of the program: they read them beside a broker, and change them while none runs.
 
 #![forbid(unsafe_code)]
 
@@ -51,7 +51,7 @@ impl StoredStates {
         self.0.all()
     }
 
-    /// Returns the records that give a partition this progress in place of its own. Its state epoch does not go back.
+    /// Returns the records that give a partition this state in place of its own. Its state epoch does not go back.
     pub(crate) fn replace(
         &mut self,
         key: &SharePartitionKey,

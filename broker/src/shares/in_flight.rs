@@ -1,15 +1,15 @@
-//! The records of a partition that a share group works on. It knows no log, no clock and no other thread.
+//! The in-flight records of a share partition, as a state machine without I/O, clock or threads (Kafka's `InFlightBatch` and `InFlightState`).
 //!
 //! ```text
-//!            ┌── released, or the lock is over ──┐
-//! Available ─┴─▶ locked by one worker ───────────┼─▶ Accepted
-//!                                                └─▶ rejected, or given too often ─▶ (Archiving ─▶) Archived
+//!            ┌── released, or the lock expires ──┐
+//! Available ─┴─▶ Acquired by one consumer ───────┼─▶ Acknowledged
+//!                                                └─▶ rejected, or delivered too often ─▶ (Archiving ─▶) Archived
 //! ```
 //!
-//! The runs cover all offsets from `start` to `end`. Records below `start` are done, and those from `end` on were never given.
+//! The batches cover all offsets from `start` to `end`. Records below `start` are done, and those from `end` on were never delivered.
 //!
-//! The limit of records in flight counts from the first record that workers still have to finish. So neither a record that waits for its dead
-//! letter nor a lock on a deleted record holds the workers back, though both hold `start` back.
+//! The limit of records in flight counts from the first record that consumers still have to finish. So neither a record that waits for its dead
+//! letter nor a lock on a deleted record holds the consumers back, though both hold `start` back.
 
 #![forbid(unsafe_code)]
 
@@ -23,18 +23,18 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Kafka's numbers of what a worker says of a record. A gap is an offset without a record.
+/// Kafka's numbers of the acknowledge types. A gap is an offset without a record.
 const GAP: i8 = 0;
 pub(crate) const ACCEPT: i8 = 1;
 pub(crate) const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
 pub(crate) const RENEW: i8 = 4;
-/// A response passes over at most this many records of other workers, since it has their bytes too.
+/// A response passes over at most this many records of other consumers, since it has their bytes too.
 const PASSED_MAX: i64 = 64;
-/// At most this many runs lie before the records in flight, since each snapshot of the coordinator has them all.
+/// At most this many batches lie before the records in flight, since each snapshot of the coordinator has them all.
 const BATCHES_BEHIND_MAX: usize = 4_000;
 
-/// What a worker says of records in a row: one verdict for all of them, or one for each.
+/// The acknowledgement of consecutive records: one type for all of them, or one for each.
 pub(crate) struct AcknowledgementBatch {
     pub(crate) first: i64,
     pub(crate) last: i64,
@@ -48,7 +48,7 @@ pub(super) enum Reason {
     TooManyDeliveries,
 }
 
-/// Records in a row that wait for their dead letters.
+/// Consecutive records that wait for their dead letters.
 pub(super) struct Archiving {
     pub(super) offsets: Range<i64>,
     pub(super) delivery_count: i16,
@@ -70,17 +70,17 @@ impl Counts {
     }
 }
 
-/// Records in a row that have the same fate so far.
+/// Consecutive records that have the same state so far.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct InFlightBatch {
     end: i64,
     /// It stays `AVAILABLE` under a lock.
     state: i8,
-    /// How often the records were given.
+    /// How often the records were delivered.
     count: i16,
-    /// How many records were given together at first.
+    /// How many records were delivered together at first.
     together: i64,
-    /// The worker that has them, and until when on the steady clock.
+    /// The consumer that has them, and until when on the steady clock.
     lock: Option<(StrBytes, i64)>,
     /// Why the records wait for dead letters.
     reason: Option<Reason>,
@@ -140,7 +140,7 @@ impl InFlightRecords {
         in_flight
     }
 
-    /// The runs that cover exactly these offsets, as far as they are not below the start.
+    /// The batches that cover exactly these offsets, as far as they are not below the start.
     fn batches_of(
         &mut self,
         offsets: Range<i64>,
@@ -179,7 +179,7 @@ impl InFlightRecords {
         }
     }
 
-    /// How many records from `end` on may be given now.
+    /// How many records from `end` on may be delivered now.
     fn room(&self, rules: &QueueRules) -> i64 {
         let mut batches = self.batches.iter().take(BATCHES_BEHIND_MAX);
         let from = match batches
@@ -192,15 +192,15 @@ impl InFlightRecords {
         rules.locks_max - (self.end - from)
     }
 
-    /// The first offset that a worker could get. `None` while the window is full.
+    /// The first offset that a consumer could get. `None` while the in-flight records are at their limit.
     pub(super) fn next(&self, rules: &QueueRules) -> Option<i64> {
         let free = self.batches.iter().find(|(_, batch)| batch.is_free()).map(|(first, _)| *first);
         free.or_else(|| (self.room(rules) > 0).then_some(self.end))
     }
 
-    /// The offsets among which a worker finds `wanted` records, and whether it may get the rest of their last batch too.
+    /// The offsets among which a consumer finds `wanted` records, and whether it may get the rest of their last batch too.
     ///
-    /// Records that have failed often come in ever smaller portions, and alone in their last delivery. So one that kills its workers does not take
+    /// Records that have failed often come in ever smaller portions, and alone in their last delivery. So one that kills its consumers does not take
     /// its neighbours along.
     pub(super) fn offer(&self, mut wanted: i64, rules: &QueueRules) -> Option<(Range<i64>, bool)> {
         let from = self.next(rules)?;
@@ -231,7 +231,7 @@ impl InFlightRecords {
         Some((from..if new > 0 { self.end.saturating_add(new) } else { to }, true))
     }
 
-    /// Locks the free records among these offsets for a worker.
+    /// Acquires the available records among these offsets for a consumer.
     pub(super) fn lock(
         &mut self,
         offsets: Range<i64>,
@@ -274,20 +274,20 @@ impl InFlightRecords {
         self.advance();
     }
 
-    /// Passes over offsets that have nothing for workers: aborted records, and what retention or compaction has removed.
+    /// Passes over offsets that have nothing for consumers: aborted records, and what retention or compaction has removed.
     pub(super) fn skip(&mut self, offsets: Range<i64>) {
         if !offsets.is_empty() {
             self.settle(offsets, |_, batch| batch.is_free().then_some(ARCHIVED));
         }
     }
 
-    /// Passes over what the log has deleted. A worker that has such a record may still finish it.
+    /// Passes over what the log has deleted. A consumer that has such a record may still finish it.
     pub(super) fn follow_log_start(&mut self, log_start: i64) {
         self.log_start = log_start;
         self.skip(self.start..log_start);
     }
 
-    /// Takes all verdicts of a worker, or none of them.
+    /// Takes all acknowledgements of a consumer, or none of them.
     pub(super) fn acknowledge(
         &mut self,
         member_id: &StrBytes,
@@ -295,7 +295,7 @@ impl InFlightRecords {
         now_ms: i64,
         rules: &QueueRules,
     ) -> Result<(), Code> {
-        // The last offset of the verdicts before, and whether they leave it locked.
+        // The last offset of the acknowledgements before, and whether they leave it locked.
         let (mut before, mut is_renewed) = (0, true);
         for AcknowledgementBatch { first, last, kinds } in all {
             let is_known = |kind: &i8| (GAP..=RENEW).contains(kind);
@@ -303,10 +303,10 @@ impl InFlightRecords {
             if *first < before || last < first || !is_whole() || !kinds.iter().all(is_known) {
                 return Err(Code::InvalidRequest);
             }
-            // Verdicts may begin at the offset where those before them end, as in Kafka.
+            // Acknowledgements may begin at the offset where those before them end, as in Kafka.
             let is_settled = *first == before && !is_renewed && *first >= self.start;
             (before, is_renewed) = (*last, kinds.last() == Some(&RENEW));
-            // Records below the start are done, so a verdict that comes twice does no harm.
+            // Records below the start are done, so an acknowledgement that comes twice does no harm.
             let mut batches =
                 self.batches.range(..=last).rev().take_while(|(_, batch)| batch.end > *first);
             let is_own = batches
@@ -337,7 +337,7 @@ impl InFlightRecords {
         Ok(())
     }
 
-    /// Releases the records whose lock has ended, by its worker and its time.
+    /// Releases the records whose lock has ended, by its consumer and its time.
     pub(super) fn release(
         &mut self,
         has_ended: impl Fn(&StrBytes, i64) -> bool,
@@ -351,7 +351,7 @@ impl InFlightRecords {
         });
     }
 
-    /// When the next lock is over.
+    /// When the next lock expires.
     pub(super) fn next_due_ms(&self) -> Option<i64> {
         self.batches.values().filter_map(|batch| Some(batch.lock.as_ref()?.1)).min()
     }
@@ -373,7 +373,7 @@ impl InFlightRecords {
         });
     }
 
-    /// Joins the runs that have the same fate, as far as workers have finished all of them.
+    /// Joins the batches that have the same state, as far as consumers have finished all of them.
     fn join_batches(&mut self) {
         let in_flight = self.batches.iter().find(|(_, batch)| batch.state == AVAILABLE);
         let to = in_flight.map_or(self.end, |(first, _)| *first);

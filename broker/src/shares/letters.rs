@@ -21,7 +21,7 @@ use std::ops::Range;
 /// A batch has at most this many bytes of keys, values and headers, or one letter.
 const BATCH_BYTES: usize = 64 << 10;
 
-/// The letters that records in a row still need.
+/// The letters that consecutive records still need.
 pub(super) struct DeadLetters {
     key: SharePartitionKey,
     log: Partition,

@@ -1,23 +1,23 @@
-//! Share groups as queues (KIP-932): several workers read one partition, and acknowledge each record for itself.
+//! Share groups (KIP-932): several consumers read one partition, and acknowledge each record by itself (Kafka's `SharePartitionManager`).
 //!
 //! ```text
-//! api ─▶ groups/share   which partitions a worker reads, in __consumer_offsets
-//!     └▶ Session ─▶ Queue ─▶ Window   which records are locked, at the leader of the partition
-//!                     ├▶ States ─▶ Stored   which records are done, in __share_group_state
+//! api ─▶ groups/share   which partitions a consumer reads, in __consumer_offsets
+//!     └▶ Session ─▶ SharePartition ─▶ InFlightRecords   which records are acquired, at the leader of the partition
+//!                     ├▶ Persister ─▶ ShareCoordinatorShard   which records are done, in __share_group_state
 //!                     └▶ dead_letters
 //! ```
 //!
-//! In a cluster these are three different brokers, and each may be one of Apache Kafka. Locks are in memory only. After a restart the records
-//! that were locked are given again.
+//! In a cluster these are three different brokers, and each may be one of Apache Kafka. Locks are in memory only. After a restart the records that
+//! were locked are redelivered.
 //!
 //! | file | what |
 //! |---|---|
-//! | `session.rs` | the partitions that a worker reads at this broker |
-//! | `partition.rs` | one partition of one group: workers that wait, and changes on their way to the coordinator |
+//! | `session.rs` | the partitions that a consumer reads at this broker |
+//! | `partition.rs` | one partition of one group: consumers that wait, and changes on their way to the coordinator |
 //! | `in_flight.rs` | the states of its records, as a state machine |
-//! | `acquire.rs` | finds the batches for a worker |
-//! | `letters.rs`, `dead_letters.rs` | the letters for records that are put aside, and how they reach their topic |
-//! | `state.rs` | what leaders and coordinators tell each other |
+//! | `acquire.rs` | finds the batches for a consumer |
+//! | `letters.rs`, `dead_letters.rs` | the letters for records that are archived, and how they reach their topic |
+//! | `state.rs` | what leaders and coordinators exchange |
 //! | `persister.rs`, `wire.rs` | how that reaches the coordinator |
 //! | `coordinator.rs` | the coordinator |
 //! | `directory.rs` | its records, for the program |
@@ -56,11 +56,11 @@ use loglane_protocol::messages::TopicName;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-/// The queues of this broker.
+/// The share partitions of this broker.
 pub(crate) struct Shares {
     pub(crate) persister: Arc<Persister>,
     pub(crate) sessions: Sessions,
-    /// Sessions keep a queue. Without them it goes, so that the next worker finds offsets that an administrator has changed meanwhile.
+    /// Sessions keep a share partition. Without them it goes, so that the next consumer finds offsets that an administrator has changed meanwhile.
     share_partitions: Mutex<HashMap<SharePartitionKey, Weak<SharePartition>>>,
     /// The counts of each group and topic since the start.
     counts: Mutex<BTreeMap<(StrBytes, TopicName), Arc<Counts>>>,
@@ -76,7 +76,7 @@ impl Shares {
         })
     }
 
-    /// Finds a queue, or begins to load it.
+    /// Finds a share partition, or begins to load it.
     fn share_partition(
         self: &Arc<Shares>,
         key: SharePartitionKey,
@@ -100,7 +100,7 @@ impl Shares {
         share_partition
     }
 
-    /// Ends a queue whose offsets were reset or deleted. A session may outlive its worker's membership, and would keep the old ones.
+    /// Ends a share partition whose offsets were reset or deleted. A session may outlive its consumer's membership, and would keep the old ones.
     fn end_partition(&self, key: &SharePartitionKey) {
         let share_partition = self
             .share_partitions
@@ -112,8 +112,8 @@ impl Shares {
         }
     }
 
-    /// Ends the queues of deleted topics, and of partitions that this broker no longer leads. Their files are closed then, also if a worker keeps
-    /// its session.
+    /// Ends the share partitions of deleted topics, and of partitions that this broker no longer leads. Their files are closed then, also if a
+    /// consumer keeps its session.
     pub(crate) fn follow_topics(&self) {
         let share_partitions: Vec<_> =
             self.share_partitions.lock().values().filter_map(Weak::upgrade).collect();
@@ -130,7 +130,7 @@ impl Shares {
         Arc::clone(self.counts.lock().entry((group.clone(), topic.clone())).or_default())
     }
 
-    /// For each group and topic, the records that are locked now, that were given again, and that were put aside.
+    /// For each group and topic, the records that are locked now, that were redelivered, and that were archived.
     pub(crate) fn counts(&self) -> BTreeMap<(String, String), [u64; 3]> {
         let counts = self.counts.lock();
         counts

@@ -1,7 +1,7 @@
-//! One partition of one share group, at the broker that leads it.
+//! One partition of one share group, at the broker that leads it (Kafka's `SharePartition`).
 //!
-//! Each call changes the window under a lock, and then [`SharePartition::poll`] starts what is due, without the lock. One write at a time is on its way to
-//! the coordinator. The verdicts that come meanwhile share the next one.
+//! Each call changes the in-flight records under a lock, and then [`SharePartition::poll`] starts what is due, without the lock. One write at a time
+//! is on its way to the coordinator. The acknowledgements that come meanwhile share the next one.
 
 #![forbid(unsafe_code)]
 
@@ -24,10 +24,10 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// A queue with locks or with waiting workers looks at the clock and at its leader at least this often.
+/// A share partition with locks or with waiting consumers looks at the clock and at its leader at least this often.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A request that waits for records of some queues.
+/// A request that waits for records of some share partitions.
 pub(crate) trait Waiter: Send + Sync {
     /// Has the request look again. False if it does not wait any more.
     fn wake(&self) -> bool;
@@ -35,7 +35,7 @@ pub(crate) trait Waiter: Send + Sync {
 
 type Callback = Box<dyn FnOnce(Result<(), Code>) + Send>;
 
-/// Only an open queue keeps the partition's log, so a session keeps no file of a deleted topic.
+/// Only an open share partition keeps the partition's log, so a session keeps no file of a deleted topic.
 pub(crate) struct SharePartition {
     pub(super) key: SharePartitionKey,
     topic: TopicName,
@@ -44,7 +44,7 @@ pub(crate) struct SharePartition {
 }
 
 struct SharePartitionState {
-    /// `None` while it is loaded. After an error a new queue takes its place.
+    /// `None` while it is loaded. After an error a new share partition takes its place.
     open: Result<Option<Loaded>, Code>,
     waiters: VecDeque<Weak<dyn Waiter>>,
     /// These wait for the next write.
@@ -61,7 +61,7 @@ struct Loaded {
     has_timer: bool,
 }
 
-/// What the dead letters of a queue do.
+/// What the dead letters of a share partition do.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DeadLetterState {
     Idle,
@@ -156,13 +156,13 @@ impl SharePartition {
         })
     }
 
-    /// Ends the queue. The next request of a worker loads a new one.
+    /// Ends the share partition. The next request of a consumer loads a new one.
     pub(super) fn fail(self: &Arc<SharePartition>, code: Code) {
         self.inner.lock().open = Err(for_consumers(code));
         self.poll();
     }
 
-    /// Changes the queue if it is open, and starts what is due then.
+    /// Changes the share partition if it is open, and starts what is due then.
     fn change(self: &Arc<SharePartition>, change: impl FnOnce(&mut Loaded)) {
         if let Ok(Some(open)) = self.inner.lock().open() {
             change(open);
@@ -170,7 +170,7 @@ impl SharePartition {
         self.poll();
     }
 
-    /// Locks records for a worker. The caller calls [`SharePartition::poll`] or [`SharePartition::wait`] afterwards.
+    /// Acquires records for a consumer. The caller calls [`SharePartition::poll`] or [`SharePartition::wait`] afterwards.
     pub(crate) fn acquire(
         &self,
         member_id: &StrBytes,
@@ -204,7 +204,7 @@ impl SharePartition {
             .map_or(Acquired::Nothing, |open| found.lock(&mut open.in_flight, member_id, until_ms)))
     }
 
-    /// Tells how much a worker would find, without locking records for it.
+    /// Tells how much a consumer would find, without locking records for it.
     pub(crate) fn availability(&self, bytes_min: u64) -> Result<Availability, Code> {
         let (rules, mut inner) = (self.rules(), self.inner.lock());
         let Some(open) = inner.open()? else { return Ok(Availability::Nothing) };
@@ -226,13 +226,13 @@ impl SharePartition {
         self.poll();
     }
 
-    /// Calls `callback` when the queue is loaded, and the coordinator has committed its changes so far.
+    /// Calls `callback` when the share partition is loaded, and the coordinator has committed its changes so far.
     pub(super) fn when_open(self: &Arc<SharePartition>, callback: Callback) {
         self.inner.lock().unstored.push(callback);
         self.poll();
     }
 
-    /// Takes the verdicts of a worker. `callback` runs when the coordinator has committed them.
+    /// Takes the acknowledgements of a consumer. `callback` runs when the coordinator has committed them.
     pub(crate) fn acknowledge(
         self: &Arc<SharePartition>,
         member_id: &StrBytes,
@@ -256,7 +256,7 @@ impl SharePartition {
         self.poll();
     }
 
-    /// Releases the records of a worker that has left.
+    /// Releases the records of a consumer that has left.
     pub(super) fn release(self: &Arc<SharePartition>, member_id: &StrBytes) {
         self.change(|open| open.in_flight.release(|owner, _| owner == member_id, &self.rules()));
     }
@@ -360,7 +360,7 @@ impl SharePartition {
         });
     }
 
-    /// Wakes one request if there is something for it; that one wakes the next. Otherwise the queue watches the log for all of them.
+    /// Wakes one request if there is something for it; that one wakes the next. Otherwise the share partition watches the log for all of them.
     fn wake(self: &Arc<SharePartition>) {
         loop {
             let mut inner = self.inner.lock();
@@ -426,7 +426,7 @@ impl SharePartitionState {
     }
 }
 
-/// Workers know no codes of coordinators. After these two they ask for metadata, and try again.
+/// Consumers know no codes of coordinators. After these two they ask for metadata, and try again.
 fn for_consumers(code: Code) -> Code {
     match code {
         Code::UnknownTopicOrPartition | Code::InvalidRequest => Code::UnknownTopicOrPartition,

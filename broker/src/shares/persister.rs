@@ -1,4 +1,4 @@
-//! Brings orders to the share coordinator of a partition, which may be this broker or another one.
+//! Sends requests to the share coordinator of a partition, which may be this broker or another one (Kafka's `DefaultStatePersister`).
 
 #![forbid(unsafe_code)]
 
@@ -17,7 +17,7 @@ use loglane_protocol::ResponseError as Code;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// An order that reaches no coordinator is repeated after this time, and this often. Together that outlasts the election after a kill.
+/// A request that reaches no coordinator is repeated after this time, and this often. Together that outlasts the election after a kill.
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 const ATTEMPTS_MAX: u32 = 75;
 
@@ -41,12 +41,12 @@ impl Persister {
         load_all(self.topic.partitions(&self.context, &()));
     }
 
-    /// Fails the orders that wait, since the broker stops.
+    /// Fails the requests that wait, since the broker stops.
     pub(crate) fn stop(&self) {
         self.topic.partitions(&self.context, &()).iter().for_each(CoordinatorPartition::stop);
     }
 
-    /// Has this broker carry an order out, if it is the coordinator.
+    /// Has this broker execute a request, if it is the coordinator.
     pub(crate) fn here(
         &self,
         key: SharePartitionKey,
@@ -64,7 +64,7 @@ impl Persister {
         }
     }
 
-    /// Lets an order that replaces the state of a partition end its queue at this broker. A leader elsewhere is fenced at its next write.
+    /// Lets a request that replaces the state of a partition end its share partition at this broker. A leader elsewhere is fenced at its next write.
     fn ending_partition(
         &self,
         key: &SharePartitionKey,
@@ -83,7 +83,7 @@ impl Persister {
         })
     }
 
-    /// Has the coordinator carry an order out, wherever it is.
+    /// Has the coordinator execute a request, wherever it is.
     pub(crate) fn ask(
         self: &Arc<Persister>,
         key: SharePartitionKey,
@@ -97,7 +97,7 @@ impl Persister {
         );
     }
 
-    /// Gives the same order for several partitions. `callback` gets the answers in the same order.
+    /// Sends the same request for several partitions. `callback` gets the answers in the same order.
     pub(crate) fn ask_all(
         self: &Arc<Persister>,
         api: PersisterApi,
@@ -124,7 +124,7 @@ impl Persister {
         self.send(PersisterRequest { key, api, given, callback });
     }
 
-    /// Whether the same order may succeed later.
+    /// Whether the same request may succeed later.
     pub(super) fn is_retriable(&self, code: Code, key: &SharePartitionKey) -> bool {
         match code {
             Code::NotCoordinator

@@ -1,5 +1,5 @@
-//! Share sessions: the partitions that a worker reads at this broker. A session belongs to the connection that has opened it. When either ends,
-//! the worker's records are released, so others need not wait until its locks are over.
+//! Share sessions: the partitions that a consumer reads at this broker (Kafka's `ShareSession` and `ShareSessionCache`). A session belongs to the
+//! connection that has opened it. When either ends, the consumer's records are released, so others need not wait until its locks expire.
 
 #![forbid(unsafe_code)]
 
@@ -16,7 +16,7 @@ use std::sync::{Arc, Weak};
 /// A topic's id, and the number of a partition.
 type TopicIdPartition = (Uuid, i32);
 
-/// All sessions, by their groups and workers.
+/// All sessions, by their groups and consumers.
 #[derive(Default)]
 pub(crate) struct Sessions(Mutex<HashMap<(StrBytes, StrBytes), Weak<Session>>>);
 
@@ -31,14 +31,14 @@ struct SessionState {
     /// The epoch of the next request; `None` when the session is closed.
     epoch: Option<i32>,
     wanted: BTreeSet<TopicIdPartition>,
-    /// The worker may have locks in all of these, also if it no longer wants their records.
+    /// The consumer may have locks in all of these, also if it no longer wants their records.
     share_partitions: HashMap<TopicIdPartition, Arc<SharePartition>>,
     /// The error codes of the partitions in the last response to a fetch.
     reported: HashMap<TopicIdPartition, i16>,
 }
 
 impl Sessions {
-    /// Opens a session. It takes the place of the worker's last one, and keeps its locks.
+    /// Opens a session. It takes the place of the consumer's last one, and keeps its locks.
     pub(crate) fn open(
         &self,
         group: &str,
@@ -93,7 +93,7 @@ impl Sessions {
 }
 
 impl Session {
-    /// Changes which partitions the worker reads, and returns them. Each request has another one first, so that none starves.
+    /// Changes which partitions the consumer reads, and returns them. Each request has another one first, so that none starves.
     pub(crate) fn want(
         &self,
         more: impl Iterator<Item = TopicIdPartition>,
@@ -117,7 +117,7 @@ impl Session {
         wanted
     }
 
-    /// The queue of a partition for this worker's group.
+    /// The share partition for this consumer's group.
     pub(crate) fn share_partition(
         &self,
         shares: &Arc<Shares>,

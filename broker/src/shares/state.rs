@@ -1,4 +1,5 @@
-//! How far a share group has got in a partition, as the partition's leader and the coordinator tell each other.
+//! The state of a share partition, as its leader and the share coordinator exchange it (Kafka's `ShareGroupOffset` and
+//! `PersisterStateBatchCombiner`).
 
 #![forbid(unsafe_code)]
 
@@ -43,7 +44,7 @@ pub(crate) enum PersisterApi {
     Delete,
 }
 
-/// Records in a row with the same state, which were given equally often.
+/// Consecutive records with the same state, which were delivered equally often.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct StateBatch {
     pub(super) first_offset: i64,
@@ -52,7 +53,7 @@ pub(crate) struct StateBatch {
     pub(super) delivery_count: i16,
 }
 
-/// Copies a list of stretches to a list of another type. Each of Kafka's messages has a type of its own with the same fields.
+/// Copies a list of state batches to a list of another type. Each of Kafka's messages has a type of its own with the same fields.
 macro_rules! state_batches {
     ($from:expr => $to:ty) => {{
         type To = $to;
@@ -92,7 +93,7 @@ impl Default for ShareState {
 }
 
 impl ShareState {
-    /// The progress of a group that begins at this offset.
+    /// The state of a group that begins at this offset.
     pub(crate) fn at(start: i64, state_epoch: i32) -> ShareState {
         ShareState { state_epoch, start, complete: 0, ..ShareState::default() }
     }
@@ -141,7 +142,7 @@ impl ShareState {
     }
 }
 
-/// Sorts stretches, and cuts them at `start`. Where they overlap the higher count wins, and then the higher state, as in Kafka.
+/// Sorts state batches, and cuts them at `start`. Where they overlap the higher count wins, and then the higher state, as in Kafka.
 pub(super) fn merged<'s>(all: impl Iterator<Item = &'s StateBatch>, start: i64) -> Vec<StateBatch> {
     let mut edges = Vec::new();
     for one in all.filter(|one| one.last_offset >= one.first_offset.max(start)) {

@@ -1,4 +1,4 @@
-//! The five APIs by which brokers give orders to a share coordinator. They differ only in the fields of a partition.
+//! The five APIs of the share coordinator (Kafka's `PersisterStateManager`). They differ only in the fields of a partition.
 
 #![forbid(unsafe_code)]
 
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 type StateResult = Result<ShareState, Code>;
 pub(crate) type Callback = Box<dyn FnOnce(StateResult) + Send>;
 
-/// An order for one partition.
+/// A request for one partition.
 pub(crate) struct PersisterRequest {
     pub(super) key: SharePartitionKey,
     pub(super) api: PersisterApi,
@@ -22,7 +22,7 @@ pub(crate) struct PersisterRequest {
     pub(super) callback: Callback,
 }
 
-/// A request with one order for partitions of one group.
+/// A request of one of these APIs, for partitions of one group.
 pub(crate) trait PersisterCall: Request {
     const API: PersisterApi;
 
@@ -32,7 +32,7 @@ pub(crate) trait PersisterCall: Request {
     fn answers(response: Self::Response) -> HashMap<(Uuid, i32), StateResult>;
 }
 
-/// Each pair is a field of the message and the field of [`ShareState`] that it stands for. The name in brackets is the field with the stretches.
+/// Each pair is a field of the message and the field of [`ShareState`] that it stands for. The name in brackets is the field with the state batches.
 macro_rules! call {
     (
         $api:ident: $request:ident,

@@ -1,4 +1,5 @@
-//! A member of a share group, for `loglane consume --share-group`. It speaks Kafka's protocol in plain text, one request at a time.
+//! A share consumer, for `loglane consume --share-group` (Kafka's `KafkaShareConsumer`). It speaks Kafka's protocol in plain text, one request at a
+//! time.
 //!
 //! It reads all partitions of its topic, and not only those that are assigned to it. A killed member keeps its assignment until its session is
 //! over, and nobody else would read these partitions meanwhile. The locks of the leader still give each record to one worker.

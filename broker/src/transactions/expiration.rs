@@ -1,5 +1,4 @@
-//! Work that is due without a request: the coordinator aborts open transactions whose time is over, and forgets transactional ids that nobody
-//! uses any more.
+//! Aborts transactions that have timed out, and expires transactional ids that nobody uses any more (Kafka's `TransactionStateManager`).
 
 #![forbid(unsafe_code)]
 
@@ -29,7 +28,7 @@ impl ShardContext<'_> {
         self.schedule_timeout(now.steady_ms);
     }
 
-    /// Sets the alarm to the time when the next transaction is late, of those whose time ends after `after_ms`.
+    /// Sets the timer to the time when the next transaction times out, of those whose time ends after `after_ms`.
     pub(super) fn schedule_timeout(&mut self, after_ms: i64) {
         let due_ms = self.state.next_due_ms(after_ms);
         if due_ms < i64::MAX {
@@ -42,7 +41,11 @@ impl ShardContext<'_> {
         let Some(transaction) = self.state.get(id) else { return };
         let mut next = transaction.clone();
         next.abort(new_producer_id, now.date_ms);
-        tracing::info!(id = &**id, timeout_ms = next.timeout_ms, "a transaction timed out");
+        tracing::info!(
+            id = &**id,
+            timeout_ms = next.timeout_ms,
+            "a transaction timed out; aborting it"
+        );
         decide(self, id, next, Box::new(drop));
     }
 
@@ -118,12 +121,12 @@ mod tests {
         found.recv().unwrap().unwrap().state
     }
 
-    /// Looks for what is late, as the alarm does.
+    /// Looks for what has timed out, as the timer does.
     fn check_timeouts(all: &Transactions) {
         all.logs().iter().for_each(|log| log.run(|shard| shard.unwrap().abort_timed_out()));
     }
 
-    /// Looks for what is late, and waits until it is aborted.
+    /// Looks for what has timed out, and waits until it is aborted.
     fn is_aborted(all: &Arc<Transactions>, id: &str) -> bool {
         check_timeouts(all);
         let deadline = Instant::now() + Duration::from_secs(300);

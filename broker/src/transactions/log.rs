@@ -1,7 +1,7 @@
-//! One partition of `__transaction_state`, and what is known of the transactional ids that it has.
+//! One partition of `__transaction_state`, with its transactional ids (Kafka's `TransactionStateManager`).
 //!
-//! The state in memory is ahead of the disk while writes are under way. Each write has the whole state of an id, and keeps the state before
-//! it until it is committed or undone.
+//! The state in memory is ahead of the disk while writes are under way. Each write has the whole state of an id, and keeps the state before it until
+//! it is committed or rolled back.
 
 #![forbid(unsafe_code)]
 
@@ -22,7 +22,7 @@ use std::sync::Arc;
 /// each needs some 300 bytes.
 const IDS_MAX: usize = 10_000_000;
 
-/// If the end of an open transaction is undone, the coordinator looks after this time whether the transaction is late.
+/// If the end of an open transaction is rolled back, the coordinator looks after this time whether the transaction has timed out.
 const RETRY_BACKOFF_MS: i64 = 1_000;
 
 /// One partition of `__transaction_state`, with its transactional ids.
@@ -33,14 +33,14 @@ pub(super) type ShardContext<'a> = coordinator::ShardContext<'a, TransactionShar
 #[derive(Default)]
 pub(super) struct TransactionShard {
     ids: HashMap<Arc<str>, Entry>,
-    /// Open transactions by when their time is over, on the steady clock.
+    /// Open transactions by when they time out, on the steady clock.
     open: BTreeSet<(i64, Arc<str>)>,
 }
 
 struct Entry {
     transaction: Arc<Transaction>,
     used: LastUse,
-    /// When the time of its open transaction is over, on the steady clock. It means nothing without one.
+    /// When its open transaction times out, on the steady clock. It means nothing without one.
     ends_ms: i64,
     /// How many of its writes are not committed yet.
     writes: usize,
@@ -83,7 +83,7 @@ impl CoordinatorShard for TransactionShard {
         }
     }
 
-    /// Open transactions may be late.
+    /// Open transactions may have timed out.
     fn on_timer(shard: &mut ShardContext<'_>) {
         shard.abort_timed_out();
     }
@@ -137,7 +137,7 @@ impl ShardContext<'_> {
         let forgotten = ids.iter().filter_map(|id| self.state.ids.remove_entry(id));
         let forgotten: Vec<_> = forgotten.collect();
         let settle = move |shard: &mut ShardContext<'_>, outcome| {
-            // A later look finds the ids again.
+            // A later check finds the ids again.
             if outcome == WriteOutcome::RolledBack {
                 shard.state.ids.extend(forgotten);
             }
@@ -200,12 +200,12 @@ impl TransactionShard {
         self.ids.iter().filter_map(|(id, entry)| select(id, &entry.transaction)).collect()
     }
 
-    /// Open transactions whose time is over.
+    /// Open transactions that have timed out.
     pub(super) fn timed_out(&self, steady_ms: i64) -> impl Iterator<Item = &Arc<str>> {
         self.open.iter().take_while(move |(ends_ms, _)| *ends_ms <= steady_ms).map(|(_, id)| id)
     }
 
-    /// When the time of the next open transaction is over, of those that end after this.
+    /// When the next open transaction times out, of those that end after this.
     pub(super) fn next_due_ms(&self, after_ms: i64) -> i64 {
         let mut open = self.open.iter().map(|(ends_ms, _)| *ends_ms);
         open.find(|ends_ms| *ends_ms > after_ms).unwrap_or(i64::MAX)
@@ -266,7 +266,7 @@ impl TransactionShard {
 }
 
 impl Entry {
-    /// When the time of its open transaction is over, if it has one.
+    /// When its open transaction times out, if it has one.
     fn ends(&self) -> Option<i64> {
         self.transaction.limit_ms().map(|_| self.ends_ms)
     }

@@ -1,4 +1,5 @@
-//! How a transaction ends: the coordinator stores the decision, each partition gets a marker, and the coordinator stores that it is over.
+//! Ends a transaction: the coordinator stores the decision, each partition gets a marker, and the coordinator stores the completion (Kafka's
+//! `TransactionMarkerChannelManager`).
 //!
 //! A decision that is on disk is never taken back. If something cannot be written, the coordinator tries again until it can be, also after a
 //! restart.
@@ -57,7 +58,7 @@ impl MarkerTarget {
     }
 }
 
-/// Stores a decision, and carries it out when it is committed. That may be after the client has got an error for waiting too long.
+/// Stores a decision, and writes its markers when it is committed. That may be after the client has got an error for waiting too long.
 pub(super) fn decide(shard: &mut ShardContext<'_>, id: &str, decided: Transaction, reply: Reply) {
     let (pending, now) =
         (PendingCompletion::new(shard, id, decided.clone(), Some(reply)), shard.now());
@@ -74,7 +75,7 @@ pub(super) fn decide(shard: &mut ShardContext<'_>, id: &str, decided: Transactio
     });
 }
 
-/// Carries out a decision that is stored already. No client waits for it.
+/// Writes the markers for a decision that is stored already. No client waits for it.
 pub(super) fn finish(shard: &ShardContext<'_>, id: &str, decided: Transaction) {
     PendingCompletion::new(shard, id, decided, None).write_markers(shard.epoch());
 }
@@ -170,8 +171,9 @@ impl PendingCompletion {
                     tracing::info!(
                         id = self.id,
                         topic = target.topic,
+                        partition = target.partition,
                         ?code,
-                        "a marker is sent again"
+                        "WriteTxnMarkers failed; retrying"
                     );
                     again.push(target);
                 }
@@ -236,15 +238,16 @@ impl PendingCompletion {
             }
             // A newer producer has written there. It may do so only after this transaction has ended.
             Err(Uncommitted::Log(Error::Producer { fault, .. })) => {
-                tracing::warn!(id = self.id, topic = target.topic, %fault, "a marker is out of date");
+                tracing::warn!(id = self.id, topic = target.topic, partition = target.partition, %fault, "skipping a transaction marker: its producer is fenced");
                 target.done();
             }
             Err(error) => {
                 tracing::warn!(
                     id = self.id,
                     topic = target.topic,
+                    partition = target.partition,
                     ?error,
-                    "cannot write a marker yet"
+                    "cannot write a transaction marker; retrying"
                 );
                 self.retry_markers(vec![target]);
             }

@@ -1,13 +1,13 @@
-//! The coordinator of transactions: which are open, and how each ends. It keeps what it knows in `__transaction_state`.
+//! The transaction coordinator (Kafka's `TransactionCoordinator`). It keeps its state in `__transaction_state`.
 //!
 //! ```text
 //! Produce with a transactional id ─▶ enter: the partition is stored ─▶ records are appended
 //! EndTxn ─▶ the decision is stored ─▶ each partition gets a marker ─▶ the client gets its answer, and the end is stored
 //! ```
 //!
-//! Tasks run in the turn of their partition ([`crate::coordinator`]). The state in memory is ahead of the disk while writes are under way. The
-//! log has the writes in the order of the changes, and a client gets its answer when its write is on disk. If the log refuses a write, the
-//! write is undone.
+//! Tasks run on the shard of their partition ([`crate::coordinator`]). The state in memory is ahead of the disk while writes are under way. The log
+//! has the writes in the order of the changes, and a client gets its answer when its write is on disk. If the log refuses a write, the write is
+//! rolled back.
 //!
 //! | file | what |
 //! |---|---|
@@ -104,8 +104,8 @@ impl Transactions {
         self.topic.partitions(&self.context, &self.groups)
     }
 
-    /// Calls `callback` in the turn of the partition that has a transactional id. If the partition is not loaded, `callback` waits until it is. Other
-    /// partitions are served meanwhile.
+    /// Calls `callback` on the shard of the partition that has a transactional id. If the partition is not loaded, `callback` waits until it is.
+    /// Other partitions are served meanwhile.
     fn at(
         self: &Arc<Transactions>,
         id: &str,

@@ -1,4 +1,4 @@
-//! One transactional id: Kafka's state machine of transactions, without I/O and without a clock.
+//! The state machine of one transactional id, without I/O and without a clock (Kafka's `TransactionMetadata`).
 //!
 //! ```text
 //!            add                end                 every partition has its marker

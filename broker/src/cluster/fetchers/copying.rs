@@ -1,4 +1,5 @@
-//! What a leader's answer does to the log of a replica. The caller has made sure that the replica still follows this leader.
+//! Applies a fetch response to the log of a follower: appends or truncates, and takes over the high watermark (Kafka's `ReplicaFetcherThread`). The
+//! caller has checked that the replica still follows this leader.
 
 #![forbid(unsafe_code)]
 
@@ -10,12 +11,12 @@ use loglane_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 
 const MAGIC_POSITION: usize = 16;
 
-/// How a replica stands after an answer.
+/// How a replica stands after a response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Copied {
     /// Its log has changed. It is behind if it still lacks records that the leader has committed.
     Some { is_behind: bool },
-    /// The answer had nothing new.
+    /// The response had nothing new.
     Nothing,
     /// There are records, and none of them can be taken now.
     Unusable,
@@ -71,7 +72,7 @@ pub(super) fn skips(from: Offset, data: &PartitionData) -> bool {
     first.is_ok_and(|first| first.base_offset > from.0)
 }
 
-/// Why the first batch of an answer is [`Copied::Unusable`].
+/// Why the first batch of a response is [`Copied::Unusable`].
 pub(super) fn why_unusable(epoch: i32, data: &PartitionData) -> String {
     let records = data.records.as_deref().unwrap_or_default();
     // A message of an old format may be shorter than the header of a batch. All formats have their number in the same place.
@@ -103,23 +104,27 @@ fn usable(records: &Bytes, epoch: i32) -> Bytes {
     records.slice(..end)
 }
 
-/// Cuts off what the leader does not have. In its log the epoch ends at this offset, and this log has no later epoch in common with it. The
-/// high watermark says nothing about that, since it lags: records above it may be acknowledged.
+/// Truncates what the leader does not have. In its log the epoch ends at this offset, and this log has no later epoch in common with it. The high
+/// watermark says nothing about that, since it lags: records above it may be acknowledged.
 fn truncate_diverging(log: &Partition, leader: &EpochEndOffset) -> Result<()> {
     let own = log.end_offset_for_epoch(LeaderEpoch(leader.epoch));
     let to = own.map_or(leader.end_offset, |(_, own)| own.0.min(leader.end_offset));
-    truncate_to(log, Offset(to))
+    truncate_to(
+        log,
+        Offset(to),
+        &format!("it diverges from the leader's in epoch {}", leader.epoch),
+    )
 }
 
-/// Cuts the log at an offset, which may lie before its start.
-pub(super) fn truncate_to(log: &Partition, to: Offset) -> Result<()> {
+/// Truncates the log to an offset, which may lie before its start.
+pub(super) fn truncate_to(log: &Partition, to: Offset, why: &str) -> Result<()> {
     let (partition, end) = (log.name(), log.log_end_offset());
     let to = to.min(end);
     if to < log.high_watermark() {
         let high_watermark = log.high_watermark().0;
-        tracing::warn!(%partition, from = end.0, to = to.0, high_watermark, "truncating committed records that the leader lacks, as after an unclean election");
+        tracing::warn!(%partition, from = end.0, to = to.0, high_watermark, "truncating committed records that the leader lacks, as after an unclean election: {why}");
     } else if to < end {
-        tracing::info!(%partition, from = end.0, to = to.0, "the leader has other records, so the end of the log is cut off");
+        tracing::info!(%partition, from = end.0, to = to.0, "truncating the log: {why}");
     }
     match to < log.log_start_offset() {
         true => log.reset(to).map(drop),
@@ -209,7 +214,7 @@ mod tests {
     fn a_log_can_start_within_a_batch_of_the_leader() {
         let dir = tempfile::tempdir().unwrap();
         let (_engine, log) = log(&dir, &[(0, 1, 3)]);
-        truncate_to(&log, Offset(0)).unwrap();
+        truncate_to(&log, Offset(0), "a test").unwrap();
         log.reset(Offset(12)).unwrap();
         take(&log, 1, &answer(batch(10, 1, 5), 15, 12)).unwrap();
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (Offset(12), Offset(15)));

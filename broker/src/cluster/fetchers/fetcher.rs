@@ -1,4 +1,4 @@
-//! Asks one broker for what is new in the partitions that it leads, and has it copied.
+//! Fetches from one leader for all replicas that follow it (Kafka's `AbstractFetcherThread` and `RemoteLeaderEndPoint`).
 
 #![forbid(unsafe_code)]
 
@@ -28,7 +28,7 @@ const WAIT_MS: i32 = 500;
 /// Most bytes of a partition and of a response, except for a single larger batch.
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const BYTES_MAX: i32 = 10 << 20;
-/// What keeps a leader from being followed is told this often.
+/// What keeps a leader from being followed is logged this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A replica that gets no records is logged after this time, which brokers may need to agree on the metadata, and then this often.
@@ -50,7 +50,7 @@ pub(super) struct Fetcher {
 #[derive(Default)]
 struct FetcherState {
     partitions: HashMap<TopicIdPartition, PartitionFetchState>,
-    /// Rises with each answer that has records.
+    /// Rises with each response that has records.
     round: u64,
     is_stopped: bool,
 }
@@ -72,13 +72,13 @@ struct PartitionFetchState {
     warn_at: Option<Instant>,
 }
 
-/// A replica that is asked for, from this offset on.
+/// One partition of a fetch, with its fetch offset.
 struct PartitionFetch {
     follower: PartitionFetchState,
     from: Offset,
     /// Its log is damaged at that offset, and it only wants to know whether the leader has the records.
     is_probe: bool,
-    /// A limit holds for it.
+    /// A throttle applies to it.
     is_throttled: bool,
 }
 
@@ -327,7 +327,7 @@ impl Fetcher {
         let changed = if end < fetch.from && fetch.is_probe {
             Some(replica.truncate_at_damage(*epoch))
         } else if end < fetch.from {
-            fetch.change(|log| copying::truncate_to(log, end))
+            fetch.change(|log| copying::truncate_to(log, end, "it is longer than the leader's"))
         } else {
             let Some(start) = list(EARLIEST)? else { return Ok(()) };
             if start <= fetch.from {

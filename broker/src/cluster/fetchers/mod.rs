@@ -1,14 +1,14 @@
-//! Follows the leaders of replicas: one thread for each broker that leads some of them, with one connection.
+//! Replication to this broker: one fetcher thread with one connection for each leader (Kafka's `ReplicaFetcherManager`).
 //!
 //! ```text
 //! roles ─ follow, forget ─▶ Fetchers ─▶ Fetcher ─ Fetch ─▶ leader
-//!                                          └─ records, cuts ─▶ copying ─▶ the replica's log
+//!                                          └─ records, truncations ─▶ copying ─▶ the replica's log
 //! ```
 //!
 //! | file | what |
 //! |---|---|
 //! | `fetcher.rs` | asks one broker for what is new |
-//! | `copying.rs` | what an answer does to the log of a replica |
+//! | `copying.rs` | what a response does to the log of a replica |
 //!
 //! A follower that asks for records from an offset on has promised to keep all before it. So it asks only when these are on its disk.
 
@@ -36,7 +36,7 @@ use std::sync::Arc;
 /// What the threads need that ask other brokers.
 pub(crate) struct Replication {
     pub(crate) node: Arc<Node>,
-    /// Of this registration. Leaders do not count a replica as in sync whose broker has an older one.
+    /// Of this registration. Leaders do not add a replica to the ISR whose broker has an older one.
     pub(crate) broker_epoch: i64,
     pub(crate) image: Arc<Published>,
     /// The listener by which brokers reach each other, and how.

@@ -1,4 +1,4 @@
-//! JoinGroup.
+//! JoinGroup in a classic group (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -11,7 +11,7 @@ use loglane_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 const NEW_MEMBER_MS: i64 = 5 * 60 * 1000;
 /// From this version on a new member first learns its id and then joins with it.
 const ID_IS_REQUIRED: i16 = 4;
-/// From this version on a leader can be told that the work is shared out already.
+/// From this version on a leader can be told to skip the assignment.
 const CAN_SKIP_ASSIGNMENT: i16 = 9;
 
 /// A JoinGroup, and who sends it.
@@ -222,12 +222,12 @@ impl ClassicGroup {
         match self.state {
             GroupState::PreparingRebalance => self.complete_if_all_joined(now, outcome),
             GroupState::Stable if self.choose_protocol() == self.protocol => {
-                // It goes on with its old part. No other member notices.
+                // It goes on with its old assignment. No other member notices.
                 let mut answer = self.joined(&id);
                 if joining.version >= CAN_SKIP_ASSIGNMENT {
                     answer.skip_assignment = self.leader.as_ref() == Some(&id);
                 } else {
-                    // A client that finds itself the leader would share out the work anew.
+                    // A client that finds itself the leader would compute a new assignment.
                     answer = answer.with_leader(old_leader).with_members(Vec::new());
                 }
                 if let Some(member) = self.members.get_mut(&id) {

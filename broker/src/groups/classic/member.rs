@@ -1,4 +1,4 @@
-//! One member of a group.
+//! A member of a classic group (Kafka's `ClassicGroupMember`).
 
 #![forbid(unsafe_code)]
 
@@ -16,7 +16,7 @@ pub(in crate::groups) struct Member {
     pub(in crate::groups) client_host: StrBytes,
     pub(super) rebalance_timeout_ms: i32,
     pub(super) session_timeout_ms: i32,
-    /// Ways to share out the work that it knows, the best first, and what it says in each.
+    /// Assignors that it knows, the best first, and what it says in each.
     pub(super) protocols: Vec<(StrBytes, Bytes)>,
     pub(in crate::groups) assignment: Bytes,
     /// Its JoinGroup or SyncGroup that waits.
@@ -24,7 +24,7 @@ pub(in crate::groups) struct Member {
     pub(super) syncing: Option<Ticket>,
     /// It has never learned its id, so it cannot send heartbeats.
     pub(super) is_new: bool,
-    /// It has asked for its part in this generation.
+    /// It has asked for its assignment in this generation.
     pub(super) has_synced: bool,
     /// When its session ends.
     pub(super) due_ms: i64,
@@ -62,12 +62,12 @@ impl Member {
         self.protocols.len() == protocols.len() && self.protocols.iter().zip(protocols).all(is_same)
     }
 
-    /// It was heard of.
+    /// Starts its session anew.
     pub(super) fn renew(&mut self, now: Now) {
         self.due_ms = now.steady_ms + i64::from(self.session_timeout_ms);
     }
 
-    /// When it is given up. Who waits for an answer cannot send heartbeats, and is not.
+    /// When it expires. Who waits for an answer cannot send heartbeats, and is not.
     pub(super) fn ends_ms(&self) -> Option<i64> {
         let waits = self.joining.is_some() || self.syncing.is_some();
         (self.is_new || !waits).then_some(self.due_ms)

@@ -1,4 +1,4 @@
-//! A group that comes from the consumer protocol, or goes there.
+//! The classic side of an upgrade to the consumer protocol, and of a downgrade (Kafka's `ClassicGroup`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! A group of the classic protocol: members join, one of them shares out the work, and all learn their part.
+//! A group of the classic protocol: members join, their leader computes the assignment, and each member fetches its own (Kafka's `ClassicGroup`).
 //!
 //! ```text
 //!            join                     all have joined              the leader's SyncGroup
@@ -7,8 +7,8 @@
 //!   └── nobody joined ┘      └── somebody joins or leaves ─┴─────────────────────────────┘
 //! ```
 //!
-//! Nothing here knows the disk, a clock or a connection: time is passed in, and requests that wait are tickets,
-//! which an [`Outcome`] gives back with their answers.
+//! Nothing here knows the disk, a clock or a connection: time is passed in, and requests that wait are tickets, which an [`Outcome`] returns with
+//! their answers.
 
 #![forbid(unsafe_code)]
 
@@ -92,7 +92,7 @@ pub(crate) struct ClassicGroup {
     topics: Option<BTreeSet<StrBytes>>,
     /// While members join.
     rebalance: Option<Rebalance>,
-    /// Until when all members must have asked for their part.
+    /// Until when all members must have asked for their assignment.
     sync_due_ms: Option<i64>,
 }
 
@@ -101,7 +101,7 @@ impl ClassicGroup {
         ClassicGroup { since: Some(now.into()), ..ClassicGroup::default() }
     }
 
-    /// A group as it was stored. Its members have one session to show that they are still there.
+    /// A group as it was stored. Its members have one session timeout to send a heartbeat.
     pub(super) fn load(stored: StoredGroup, now: Now) -> ClassicGroup {
         let mut group = ClassicGroup {
             state: if stored.members.is_empty() { GroupState::Empty } else { GroupState::Stable },
@@ -317,7 +317,7 @@ mod tests {
             self.group.heartbeat(&request, at(self.now_ms))
         }
 
-        /// Two members that have their parts: c-1 leads.
+        /// Two members that have their assignments: c-1 leads.
         fn with_two(instances: [&str; 2]) -> World {
             let mut world = World::new();
             for (ticket, instance) in (1..).zip(instances) {

@@ -1,4 +1,4 @@
-//! From the first JoinGroup of a rebalance to the next generation, and what happens when somebody is late.
+//! A rebalance, from the first JoinGroup to the next generation, and its timeouts (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -33,7 +33,7 @@ impl ClassicGroup {
         members.chain(pending_members).chain(rebalance).chain(self.sync_due_ms).min()
     }
 
-    /// Gives up whoever is late.
+    /// Removes the members whose timeouts have expired.
     pub(in crate::groups) fn tick(&mut self, now: Now, limits: &Limits) -> Outcome {
         let mut outcome = Outcome::default();
         let pending_members = self.pending_members.len();
@@ -78,7 +78,7 @@ impl ClassicGroup {
         outcome
     }
 
-    /// The group could not be stored: nobody has a part, and all are to join again.
+    /// The group could not be stored: nobody has an assignment, and all are to join again.
     pub(in crate::groups) fn not_stored(&mut self, now: Now, limits: &Limits) -> Outcome {
         let mut outcome = Outcome::default();
         if self.state == GroupState::Stable {

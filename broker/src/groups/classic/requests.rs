@@ -1,4 +1,4 @@
-//! What members ask while they are in a group: SyncGroup, Heartbeat, LeaveGroup, and whether they may commit.
+//! SyncGroup, Heartbeat and LeaveGroup in a classic group, and who may commit offsets (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -88,7 +88,7 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Gives their parts to all who have asked.
+    /// Gives their assignments to all who have asked.
     fn send_assignments(&mut self, now: Now, outcome: &mut Outcome) {
         for member in self.members.values_mut() {
             let Some(ticket) = member.syncing.take() else { continue };

@@ -1,4 +1,4 @@
-//! Ways to share out partitions.
+//! The server-side assignors `uniform` and `range` (Kafka's `UniformAssignor` and `RangeAssignor`).
 
 #![forbid(unsafe_code)]
 
@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// How often `uniform` tries to even out what members with different topics have. Each time halves about what is uneven.
 const ROUNDS: usize = 16;
 
-/// A member, to those who share out.
+/// A member as the assignors see it.
 pub(super) struct Subscriber<'a> {
     pub(super) id: &'a StrBytes,
     pub(super) instance: Option<&'a StrBytes>,

@@ -1,6 +1,5 @@
-//! Members that speak the classic protocol in a group of the consumer protocol, such as while one client after the other is
-//! brought up to date. For them, an epoch is a generation: whenever there is something new they are told to join again, and
-//! they get it without waiting for others.
+//! Members of the classic protocol in a consumer group, such as during a rolling upgrade of the clients (Kafka's `GroupMetadataManager`). Their
+//! generation is the member epoch. They are told to rejoin whenever their assignment changes, and get it without waiting for others.
 
 #![forbid(unsafe_code)]
 
@@ -69,7 +68,7 @@ impl ConsumerGroup {
         });
         self.reconcile(&id, subscribes, Some(&owned.collect()), context, &mut changes);
         let member = self.members.get_mut(&id).ok_or(Code::UnknownMemberId)?;
-        // It has to ask for its part next.
+        // It has to ask for its assignment next.
         member.rebalance_deadline_ms = Some(member.rebalance_due_ms(context.now.steady_ms));
         member.renew(context.now.steady_ms, context.session_timeout_ms);
         let response = response
@@ -122,7 +121,7 @@ impl ConsumerGroup {
         Ok(id)
     }
 
-    /// The part of a member.
+    /// The assignment of a member.
     pub(in crate::groups) fn sync(
         &mut self,
         request: &SyncGroupRequest,

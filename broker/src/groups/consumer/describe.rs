@@ -1,4 +1,4 @@
-//! A group as tools see it.
+//! The state of a consumer group, and its entry in ConsumerGroupDescribe (Kafka's `ConsumerGroup`).
 
 #![forbid(unsafe_code)]
 
@@ -35,7 +35,7 @@ impl ConsumerGroup {
         assignors: &[Assignor],
     ) -> DescribedGroup {
         let members = self.members.iter().map(|(id, member)| {
-            // A member has a partition until it has given it back.
+            // A member has a partition until it has revoked it.
             let mut held = without_epochs(&member.current.assigned);
             for (topic, partitions) in without_epochs(&member.current.revoking) {
                 held.entry(topic).or_default().extend(partitions);

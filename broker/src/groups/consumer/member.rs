@@ -14,7 +14,7 @@ pub(super) type Assignment = modern::Assignment<Uuid>;
 pub(super) type AssignmentEpochs = modern::AssignmentEpochs<Uuid>;
 pub(super) type CurrentAssignment = modern::CurrentAssignment<Uuid>;
 
-/// What it says of itself.
+/// The metadata of a member.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(in crate::groups) struct MemberMetadata {
     pub(in crate::groups) instance: Option<StrBytes>,
@@ -25,7 +25,7 @@ pub(in crate::groups) struct MemberMetadata {
     /// A regular expression for more topics.
     pub(in crate::groups) pattern: Option<StrBytes>,
     pub(in crate::groups) rebalance_timeout_ms: i32,
-    /// Who should share out the partitions.
+    /// The server-side assignor that it asks for.
     pub(in crate::groups) assignor: Option<StrBytes>,
     /// If it speaks the classic protocol.
     pub(in crate::groups) classic: Option<ClassicMember>,
@@ -34,6 +34,6 @@ pub(in crate::groups) struct MemberMetadata {
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(in crate::groups) struct ClassicMember {
     pub(in crate::groups) session_timeout_ms: i32,
-    /// Ways to share out the work that it knows, and what it says in each.
+    /// Assignors that it knows, and what it says in each.
     pub(in crate::groups) protocols: Vec<(StrBytes, Bytes)>,
 }

@@ -1,4 +1,4 @@
-//! Who is in the group: members join, come back, leave, and are given up.
+//! Members of a consumer group join, rejoin, leave and expire (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -46,7 +46,7 @@ impl ConsumerGroup {
         {
             // One that speaks the classic protocol cannot say that it goes away for a while.
             if member.current.epoch != STATIC_LEAVE && member.metadata.classic.is_none() {
-                let message = format!("member {} has this instance id and is there", old.as_str());
+                let message = format!("member {} still uses this instance id", old.as_str());
                 return Err(Refusal::new(Code::UnreleasedInstanceId, message));
             }
             let old = old.clone();
@@ -58,7 +58,7 @@ impl ConsumerGroup {
         Ok(id)
     }
 
-    /// Takes in what a member says of itself. True if it reads other topics than before.
+    /// Takes in the member's metadata. True if it reads other topics than before.
     pub(super) fn update_metadata(
         &mut self,
         id: &StrBytes,
@@ -152,7 +152,7 @@ impl ConsumerGroup {
         changes
     }
 
-    /// Gives up members that were silent for too long, or have not given back what others wait for.
+    /// Removes members that were silent for too long, or have not revoked in time.
     pub(in crate::groups) fn tick(&mut self, context: &GroupContext<'_>) -> Changes {
         self.remove(&self.members.expired(context.now.steady_ms), context)
     }

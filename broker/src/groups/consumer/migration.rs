@@ -1,4 +1,4 @@
-//! A group that comes from the classic protocol, or goes back there.
+//! The consumer side of an upgrade from the classic protocol, and of a downgrade (Kafka's `ConsumerGroup`).
 
 #![forbid(unsafe_code)]
 

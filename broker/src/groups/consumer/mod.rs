@@ -1,9 +1,9 @@
-//! A group of the consumer protocol (KIP-848): its coordinator shares out the partitions, and each member gets to its part
-//! by heartbeats, without a pause for the others.
+//! A group of the consumer protocol (KIP-848): the coordinator assigns the partitions, and each member reconciles by heartbeats, without a pause for
+//! the others (Kafka's `ConsumerGroup`).
 //!
 //! ```text
 //! a member joins, leaves or reads other topics; a topic changes
-//!     └─▶ epoch of the group + 1 ─▶ a target for each member ─▶ each gives back, then gets what is free
+//!     └─▶ epoch of the group + 1 ─▶ a target for each member ─▶ each revokes, then gets what is free
 //!                                    assign                      reconcile
 //! ```
 //!
@@ -75,13 +75,13 @@ impl From<Code> for Refusal {
     }
 }
 
-/// What is around a group.
+/// What a group needs to know of the broker.
 pub(super) struct GroupContext<'a> {
     pub(super) now: Now,
     pub(super) session_timeout_ms: i64,
     pub(super) heartbeat_interval_ms: i32,
     pub(super) members_max: usize,
-    /// Ways to share out partitions, that of members who ask for none first.
+    /// Assignors, that of members who ask for none first.
     pub(super) assignors: &'a [Assignor],
     /// Changes with each topic that is made, grown or deleted.
     pub(super) topics_version: u64,
@@ -118,7 +118,7 @@ pub(crate) struct ConsumerGroup {
 }
 
 impl ConsumerGroup {
-    /// A member joins, or says that it is there and what it has.
+    /// A member joins, or renews its session and reports what it owns.
     pub(super) fn heartbeat(
         &mut self,
         heartbeat: &Heartbeat<'_>,
@@ -204,7 +204,7 @@ impl ConsumerGroup {
         changes.push((RecordKey::TargetEpoch, Some(self.target.write())));
     }
 
-    /// The way to share out partitions that most members ask for, of those that there are.
+    /// The assignor that most members ask for, of those that there are.
     fn assignor(&self, known: &[Assignor]) -> Assignor {
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for name in self.members.values().filter_map(|member| member.metadata.assignor.as_ref()) {

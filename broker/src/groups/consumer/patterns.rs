@@ -1,4 +1,4 @@
-//! Regular expressions that members subscribe with. They have RE2's syntax, and a topic matches with its whole name.
+//! Subscriptions by regular expression (Kafka's `TopicRegexResolver`). They have RE2's syntax, and a topic matches with its whole name.
 
 #![forbid(unsafe_code)]
 

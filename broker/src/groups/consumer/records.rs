@@ -1,14 +1,14 @@
-//! The records of a consumer group in `__consumer_offsets`, byte for byte as Kafka 4.3.1 writes them. All values are of
-//! version 0.
+//! The records of a consumer group in `__consumer_offsets`, byte for byte as Kafka 4.3.1 writes them (Kafka's `GroupCoordinatorRecordHelpers`). All
+//! values are of version 0.
 //!
 //! | kind | key | value |
 //! |---|---|---|
 //! | 3 | group | epoch, and a hash of the topics that it reads |
 //! | 4 | group | topics as Kafka 4.0 knew them: read over, and deleted with the group |
-//! | 5 | group, member | what the member says of itself |
+//! | 5 | group, member | the member's metadata |
 //! | 6 | group | epoch of the target assignment, and when it was made |
 //! | 7 | group, member | partitions that the member should have |
-//! | 8 | group, member | epoch of the member, partitions that it has and those that it gives back |
+//! | 8 | group, member | epoch of the member, partitions that it has and those that it revokes |
 //! | 16 | group, regular expression | topics that match it |
 
 #![forbid(unsafe_code)]

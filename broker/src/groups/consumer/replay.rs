@@ -1,4 +1,4 @@
-//! A group from its records, and back.
+//! Replays the records of a consumer group, and lists all of them (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -52,7 +52,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The group was just loaded. Its members have one session to show that they are still there.
+    /// The group was just loaded. Its members have one session timeout to send a heartbeat.
     pub(in crate::groups) fn expect_members(&mut self, context: &GroupContext<'_>) {
         self.members.expect(context.now.steady_ms, context.session_timeout_ms);
     }

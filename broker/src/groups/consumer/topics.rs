@@ -1,4 +1,4 @@
-//! The topics that a group reads: by name, or by a regular expression.
+//! The topics that a consumer group subscribes to, by name or by regular expression (Kafka's `ModernGroup`).
 
 #![forbid(unsafe_code)]
 
@@ -63,7 +63,7 @@ impl ConsumerGroup {
             .any(|member| self.names_of(&member.metadata).any(|name| name == topic))
     }
 
-    /// The members as those see them who share out, and how many partitions each of their topics has.
+    /// The members as the assignors see them, and how many partitions each of their topics has.
     pub(super) fn subscribers(
         &self,
         context: &GroupContext<'_>,

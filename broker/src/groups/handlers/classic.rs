@@ -1,4 +1,4 @@
-//! Requests of members of the classic protocol, and of administrators for all groups.
+//! Requests of the classic protocol, and those of administrators for all groups (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 

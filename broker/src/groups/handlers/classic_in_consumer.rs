@@ -1,4 +1,4 @@
-//! Requests of the classic protocol for groups of the consumer protocol.
+//! Requests of the classic protocol for consumer groups (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Commits of offsets: by members, by clients that are in no group, and in transactions.
+//! Commits of offsets: by members, by clients that are in no group, and in transactions (Kafka's `OffsetMetadataManager`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Requests of members of the consumer protocol, and of administrators for their groups.
+//! Requests for consumer groups, of members and of administrators (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -63,7 +63,7 @@ pub(in crate::groups) fn with_group_context<T>(
 }
 
 impl ShardContext<'_> {
-    /// A member joins, leaves, or tells that it is there. `done` gets the answer when everything that the answer tells is on disk.
+    /// A member joins, leaves, or renews its session. `done` gets the answer when everything that the answer tells is on disk.
     pub(crate) fn consumer_heartbeat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
@@ -176,7 +176,7 @@ impl ShardContext<'_> {
         });
     }
 
-    /// Removes members that are late. False if the group speaks another protocol.
+    /// Removes members that have expired. False if the group speaks another protocol.
     pub(in crate::groups) fn tick_consumers(&mut self, id: &StrBytes) -> bool {
         let ticked = self.with_consumers(id, ConsumerGroup::tick);
         let is_one = ticked.is_some();

@@ -1,5 +1,5 @@
-//! Groups change their protocol while their members go on. The first member that speaks the consumer protocol moves the group to that
-//! protocol. When the last such member leaves, the group moves back.
+//! Online migration between protocols (Kafka's `GroupMetadataManager`). The first member of the consumer protocol upgrades a classic group, and the
+//! group is downgraded when the last such member leaves.
 
 #![forbid(unsafe_code)]
 
@@ -54,7 +54,7 @@ impl ShardContext<'_> {
         let migrating = match is_empty {
             true => None,
             false if !may_upgrade => {
-                let why = "the group has members of the classic protocol, and group.consumer.migration.policy does not let it go over";
+                let why = "the group has members of the classic protocol, and group.consumer.migration.policy does not allow an upgrade";
                 return Err(refused(why));
             }
             false if !classic.is_of_consumers() => return Err(refusal()),
@@ -70,7 +70,7 @@ impl ShardContext<'_> {
         };
         let mut records = Vec::new();
         if !consumers.is_empty() {
-            tracing::info!(group = %id, "a group goes on with the consumer protocol");
+            tracing::info!(group = %id, "upgrading the group to the consumer protocol");
             records = to_log(id, &consumers.all());
         }
         let mut conversion = self.convert(id, Members::Consumer(Box::new(consumers)));
@@ -89,7 +89,7 @@ impl ShardContext<'_> {
         if migrating.members.is_empty() {
             return self.end_protocol(id);
         }
-        tracing::info!(group = %id, "a group goes on with the classic protocol");
+        tracing::info!(group = %id, "downgrading the group to the classic protocol");
         let (now, limits) = (self.now(), self.limits());
         let mut classic = ClassicGroup::from_migrating(migrating, now);
         let record = (group_key(id.clone()), Some(classic.to_stored().write()));

@@ -1,8 +1,8 @@
-//! What groups do in the turn of their partition.
+//! The requests and timers of the groups of one partition of `__consumer_offsets` (Kafka's `GroupCoordinatorShard`).
 //!
 //! | file | what |
 //! |---|---|
-//! | `mod.rs` | answers that wait, members that are late, and what the log gets |
+//! | `mod.rs` | answers that wait, members that have expired, and what the log gets |
 //! | `classic.rs` | requests of members of the classic protocol, and of administrators |
 //! | `consumer.rs` | those of the consumer protocol |
 //! | `streams.rs` | those of applications of Kafka Streams |
@@ -50,7 +50,7 @@ pub(crate) struct GroupCoordinatorShard {
     pub(super) unsettled: HashMap<StrBytes, usize>,
     waiting: HashMap<Ticket, Responder>,
     next_ticket: Ticket,
-    /// Groups by the time when one of their members is late, on the steady clock.
+    /// Groups by the time when one of their members expires, on the steady clock.
     due: BTreeSet<(i64, StrBytes)>,
     due_of: HashMap<StrBytes, i64>,
 }
@@ -65,7 +65,7 @@ impl CoordinatorShard for GroupCoordinatorShard {
         Ok(GroupCoordinatorShard { table, ..GroupCoordinatorShard::default() })
     }
 
-    /// From now on, members have to tell that they are there.
+    /// From now on, members have to send heartbeats.
     fn on_loaded(shard: &mut ShardContext<'_>) {
         let groups: Vec<_> = shard.state.table.groups.keys().cloned().collect();
         for id in groups {
@@ -81,7 +81,7 @@ impl CoordinatorShard for GroupCoordinatorShard {
         }
     }
 
-    /// Looks at the groups of which a member may be late.
+    /// Looks at the groups of which a member may have expired.
     fn on_timer(shard: &mut ShardContext<'_>) {
         let (now, limits) = (shard.now(), shard.limits());
         while let Some((due_ms, id)) = shard.state.due.first().cloned() {
@@ -192,7 +192,7 @@ impl ShardContext<'_> {
         }
     }
 
-    /// Notes when a member of a group will be late, and sets the alarm.
+    /// Notes when a member of a group expires, and sets the timer.
     pub(super) fn watch(&mut self, id: &StrBytes) {
         let due_ms = self.group(id).and_then(|group| group.next_due_ms());
         let state = &mut *self.state;
@@ -211,7 +211,7 @@ impl ShardContext<'_> {
         self.expect_next();
     }
 
-    /// Sets the alarm to the time when the next member will be late.
+    /// Sets the timer to the time when the next member expires.
     fn expect_next(&mut self) {
         if let Some(due_ms) = self.state.due.first().map(|(due_ms, _)| *due_ms) {
             self.set_timer(due_ms);

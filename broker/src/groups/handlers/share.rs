@@ -1,5 +1,5 @@
-//! Requests of the members of share groups, and of administrators for them. A group notes in its own log which partitions have a state, before
-//! and after it asks their share coordinators. So no crash leaves a state behind that nobody knows of.
+//! Requests for share groups (Kafka's `GroupCoordinatorService`). A group records which share partitions have a state, before and after it asks their
+//! share coordinators. So no crash leaves a state behind that nobody knows of.
 
 #![forbid(unsafe_code)]
 
@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// What share coordinators have answered for each partition.
 type Answers = Vec<(SharePartitionKey, Result<ShareState, Code>)>;
 
-/// A group for tasks that go on in a later turn.
+/// A group, for work that goes on in a later task.
 #[derive(Clone)]
 struct ShareGroupHandle {
     id: StrBytes,
@@ -170,7 +170,7 @@ impl ShardContext<'_> {
         is_one
     }
 
-    /// A member joins, leaves, or tells that it is there. `metadata` has its client id and its host.
+    /// A member joins, leaves, or renews its session. `metadata` has its client id and its host.
     pub(crate) fn share_heartbeat(
         &mut self,
         persister: &Arc<Persister>,

@@ -1,4 +1,4 @@
-//! Requests of the threads of Kafka Streams applications, and of administrators for their groups.
+//! Requests for streams groups, of members and of administrators (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -39,8 +39,8 @@ fn with_group_context<T>(
 }
 
 impl ShardContext<'_> {
-    /// A member joins, leaves, or tells that it is there. `done` gets the answer when everything that the answer tells is on disk, and the
-    /// topics that the broker has to make for the application.
+    /// A member joins, leaves, or renews its session. `done` gets the answer when everything that the answer tells is on disk, and the topics that
+    /// the broker has to make for the application.
     pub(crate) fn streams_heartbeat(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
@@ -137,7 +137,7 @@ impl ShardContext<'_> {
         }
     }
 
-    /// Removes members that are late. False if the group speaks another protocol.
+    /// Removes members that have expired. False if the group speaks another protocol.
     pub(in crate::groups) fn tick_streams(&mut self, id: &StrBytes) -> bool {
         let ticked = self.with_streams(id, StreamsGroup::tick);
         let is_one = ticked.is_some();

@@ -57,7 +57,7 @@ impl World {
         World { kind, clock, server, _dir: dir }
     }
 
-    /// Runs a task in the turn of the group, and waits for what it sends.
+    /// Runs a task on the shard of the group, and waits for what it sends.
     fn run<T: Send + 'static>(
         &self,
         task: impl FnOnce(&mut ShardContext<'_>, mpsc::Sender<T>) + Send + 'static,
@@ -121,7 +121,7 @@ impl World {
         result.map_err(|refusal| refusal.code)
     }
 
-    /// Removes the members that are late after this time.
+    /// Removes the members that have expired after this time.
     fn pass(&self, seconds: u64) {
         self.clock.pass(Duration::from_secs(seconds));
         self.run(|shard, done| {

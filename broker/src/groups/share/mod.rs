@@ -1,5 +1,5 @@
-//! A share group: who its members are, and which partitions each of them reads. Several members may read one partition, so a member gets a new
-//! assignment at once, and nobody has to give a partition back first. [`crate::shares`] has the records of the partitions.
+//! A share group: its members and their assignments (Kafka's `ShareGroup`). Several members may read one partition, so a member gets a new assignment
+//! at once, and nobody has to revoke a partition first. [`crate::shares`] has the records of the partitions.
 //!
 //! A partition is assigned when its share coordinator has a state for it:
 //!
@@ -106,7 +106,7 @@ impl ShareGroup {
         });
     }
 
-    /// Removes the members that are late.
+    /// Removes the members that have expired.
     pub(super) fn tick(&mut self, context: &GroupContext<'_>) {
         let late = self.members.iter().filter(|(_, member)| member.expires_ms <= context.now_ms);
         for id in late.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
@@ -126,7 +126,7 @@ impl ShareGroup {
         self.changed.insert(RecordKey::Group);
     }
 
-    /// A member joins, leaves, or tells that it is there. `metadata` has its client id and its host.
+    /// A member joins, leaves, or renews its session. `metadata` has its client id and its host.
     pub(super) fn heartbeat(
         &mut self,
         request: &ShareGroupHeartbeatRequest,

@@ -1,4 +1,4 @@
-//! The records of a share group in `__consumer_offsets`, as Kafka writes them.
+//! The records of a share group in `__consumer_offsets` (Kafka's `GroupCoordinatorRecordHelpers`).
 
 #![forbid(unsafe_code)]
 

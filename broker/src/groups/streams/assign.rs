@@ -1,5 +1,5 @@
-//! Shares out tasks as Kafka's sticky assignor does: members keep what they had, as far as all get the same number; then whoever has
-//! followed a task gets it; then the least busy process. Standby tasks go to other processes than the active one.
+//! The sticky task assignor (Kafka's `StickyTaskAssignor`). Members keep their tasks, as far as all get the same number. Then a member that had the
+//! standby task gets it, and then the least loaded process. Standby tasks go to other processes than the active one.
 
 #![forbid(unsafe_code)]
 
@@ -17,7 +17,7 @@ pub(super) struct MemberSpec<'a> {
     pub(super) before: &'a Tasks,
 }
 
-/// The tasks of each worker. `standbys` is how many processes are to follow each task that has state.
+/// The tasks of each member. `standbys` is how many processes are to follow each task that has state.
 pub(super) fn assign(
     members: &[MemberSpec<'_>],
     subtopologies: &BTreeMap<StrBytes, ConfiguredSubtopology>,
@@ -46,7 +46,7 @@ pub(super) fn assign(
     shares.target.into_iter().map(|(target, _)| target).collect()
 }
 
-/// The workers that had a task, by their places.
+/// The members that had a task, by their places.
 fn previous_owners(members: &[MemberSpec<'_>], role: Role) -> HashMap<Task, Vec<usize>> {
     let mut had: HashMap<Task, Vec<usize>> = HashMap::default();
     for (place, member) in members.iter().enumerate() {
@@ -55,7 +55,7 @@ fn previous_owners(members: &[MemberSpec<'_>], role: Role) -> HashMap<Task, Vec<
     had
 }
 
-/// How many tasks a worker gets at most, so that all get the same number, or one more.
+/// How many tasks a member gets at most, so that all get the same number, or one more.
 struct Quota {
     tasks: usize,
     members: usize,
@@ -68,7 +68,7 @@ impl Quota {
         Quota { tasks, members, each }
     }
 
-    /// A worker has so many tasks now. Once it has its share, the others share out the rest.
+    /// A member has so many tasks now. Once it has its share, the others share the rest.
     fn count(&mut self, tasks: usize) {
         if tasks == self.each && self.members > 0 {
             *self = Quota::new(self.tasks.saturating_sub(tasks), self.members - 1);
@@ -77,9 +77,9 @@ impl Quota {
 }
 
 struct Assigner {
-    /// The tasks of each worker, and their number.
+    /// The tasks of each member, and their number.
     target: Vec<(Tasks, usize)>,
-    /// The process of each worker.
+    /// The process of each member.
     process_of: Vec<usize>,
     processes: Vec<Process>,
     of_active: Quota,
@@ -134,7 +134,7 @@ impl Assigner {
                 })
             });
         }
-        // Partitions of a part that are next to each other go to different processes.
+        // Partitions of a subtopology that are next to each other go to different processes.
         tasks.sort();
         for task in tasks {
             if let Some(member) = self.least_busy_of_all(None) {
@@ -191,17 +191,17 @@ impl Assigner {
         self.of_all.count(busy);
     }
 
-    /// How many tasks a worker has.
+    /// How many tasks a member has.
     fn busy(&self, member: usize) -> usize {
         self.target.get(member).map_or(0, |(_, count)| *count)
     }
 
-    /// The tasks of a process for each of its workers, in parts of a million.
+    /// The tasks of a process for each of its members, in parts of a million.
     fn load(&self, process: &Process) -> usize {
         process.tasks.len() * 1_000_000 / process.members.len().max(1)
     }
 
-    /// Of these workers one that has little to do, and whose process does not have the task.
+    /// Of these members one that has little to do, and whose process does not have the task.
     fn least_busy(&self, members: &[usize], without: Option<&Task>) -> Option<usize> {
         let loads = members.iter().filter_map(|member| {
             let process = self.processes.get(*self.process_of.get(*member)?)?;

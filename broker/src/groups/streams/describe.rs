@@ -1,4 +1,4 @@
-//! A group as tools see it.
+//! The state of a streams group, its entry in StreamsGroupDescribe, and which task reads a topic (Kafka's `StreamsGroup`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! A member joins, or says that it is there and what it has.
+//! StreamsGroupHeartbeat: a member joins, or reports its tasks (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -144,7 +144,7 @@ impl StreamsGroup {
         }
     }
 
-    /// Takes in what the member says of itself. True if tasks have to be shared out anew for that.
+    /// Takes in the member's metadata. True if tasks have to be assigned anew for that.
     fn update_metadata(
         &mut self,
         id: &StrBytes,
@@ -343,7 +343,7 @@ fn stored(topology: &SentTopology) -> Option<StreamsGroupTopologyValue> {
     StreamsGroupTopologyValue::decode(&mut Bytes::from(bytes), 0).ok()
 }
 
-/// The order of the parts means nothing.
+/// The order of the subtopologies means nothing.
 fn is_same(one: &StreamsGroupTopologyValue, other: &StreamsGroupTopologyValue) -> bool {
     let has = |subtopology| other.subtopologies.contains(subtopology);
     one.epoch == other.epoch

@@ -1,4 +1,4 @@
-//! Who is in the group: members join, come back, leave, and are given up.
+//! Members of a streams group join, rejoin, leave and expire (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -24,8 +24,7 @@ impl StreamsGroup {
                     Ok(Some(known.clone()))
                 }
                 Some((known, _)) if known != id => {
-                    let message =
-                        format!("member {known} has not left, which has the same instance id");
+                    let message = format!("member {known} still uses this instance id");
                     Err(Refusal::new(Code::UnreleasedInstanceId, message))
                 }
                 None if !self.members.contains_key(id) => {
@@ -64,7 +63,7 @@ impl StreamsGroup {
     /// A member wants the whole application to stop. The others are told as long as somebody is there.
     pub(super) fn stop(&mut self, id: &StrBytes) {
         if self.shutdown_by.is_none() {
-            tracing::info!(member = %id, "a member of a streams group stops the whole application");
+            tracing::info!(member = %id, "a member of a streams group requests the shutdown of its application");
             self.shutdown_by = Some(id.clone());
         }
     }
@@ -80,8 +79,7 @@ impl StreamsGroup {
         changes
     }
 
-    /// Gives up members that were silent for too long, or have not given back what others wait for. Shares out when the first members have
-    /// waited long enough.
+    /// Removes members that were silent for too long, or have not revoked in time. Assigns when the first members have waited long enough.
     pub(in crate::groups) fn tick(&mut self, context: &GroupContext<'_>) -> Changes {
         let now_ms = context.now.steady_ms;
         let expired = self.members.expired(now_ms);
@@ -93,7 +91,7 @@ impl StreamsGroup {
         changes
     }
 
-    /// When the next member will be late, or the group has waited long enough.
+    /// When the next member expires, or the group has waited long enough.
     pub(in crate::groups) fn next_due_ms(&self) -> Option<i64> {
         self.members.next_due_ms().into_iter().chain(self.delay_due_ms).min()
     }

@@ -1,9 +1,9 @@
-//! A streams group (KIP-1071): its coordinator makes the topics that an application needs for itself, and shares out the tasks of its
-//! topology among the application's threads.
+//! A streams group (KIP-1071): the coordinator creates the internal topics of an application, and assigns the tasks of its topology to the
+//! application's threads (Kafka's `StreamsGroup`).
 //!
 //! ```text
 //! a member joins or leaves; a topic changes; a setting changes
-//!     └─▶ epoch of the group + 1 ─▶ a target for each member ─▶ each gives back, then gets what is free
+//!     └─▶ epoch of the group + 1 ─▶ a target for each member ─▶ each revokes, then gets what is free
 //!               plan (topology)            assign                       reconcile
 //! ```
 //!
@@ -50,7 +50,7 @@ pub(super) type Changes = super::recorded::Changes<RecordKey>;
 /// The epochs of a group that nobody has joined, and of its target. Members never have epoch 0, with which they would join.
 const FIRST: i32 = 1;
 
-/// What is around a group.
+/// What a group needs to know of the broker.
 pub(super) struct GroupContext<'a> {
     pub(super) now: Now,
     pub(super) rules: StreamsRules,

@@ -1,13 +1,13 @@
-//! The records of a streams group in `__consumer_offsets`, as Kafka 4.3.1 writes them. The values are messages of Kafka's, of
+//! The records of a streams group in `__consumer_offsets`, as Kafka 4.3.1 writes them (Kafka's `StreamsCoordinatorRecordHelpers`). All values are of
 //! version 0.
 //!
 //! | kind | key | value |
 //! |---|---|---|
 //! | 17 | group | epoch, a hash of its topics, the topology for which these are as they should be, settings of the last assignment |
-//! | 19 | group, member | what the member says of itself |
+//! | 19 | group, member | the member's metadata |
 //! | 20 | group | epoch of the target assignment, and when it was made |
 //! | 21 | group, member | tasks that the member should have |
-//! | 22 | group, member | epoch of the member, tasks that it has and those that it gives back |
+//! | 22 | group, member | epoch of the member, tasks that it has and those that it revokes |
 //! | 23 | group | topology |
 
 #![forbid(unsafe_code)]

@@ -1,4 +1,4 @@
-//! A group from its records, and back.
+//! Replays the records of a streams group, and lists all of them (Kafka's `GroupMetadataManager`).
 
 #![forbid(unsafe_code)]
 
@@ -54,7 +54,7 @@ impl StreamsGroup {
         }
     }
 
-    /// The group was just loaded. Its members have one session to show that they are still there.
+    /// The group was just loaded. Its members have one session timeout to send a heartbeat.
     pub(in crate::groups) fn expect_members(&mut self, context: &GroupContext<'_>) {
         self.members.expect(context.now.steady_ms, context.rules.session_timeout_ms);
     }
@@ -85,7 +85,7 @@ impl Recorded for StreamsGroup {
 
     fn keep_transient_state(&mut self, before: StreamsGroup) {
         self.members.keep_transient_state(&before.members);
-        // Without its plan the group must not share out tasks when the delay is over.
+        // Without its plan the group must not assign tasks when the delay is over.
         if self.topology == before.topology {
             (self.plan, self.delay_due_ms) = (before.plan, before.delay_due_ms);
         }

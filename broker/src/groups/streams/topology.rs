@@ -1,5 +1,5 @@
-//! The topology of an application: which topics it needs, how many partitions those have that the broker makes for it, and how many
-//! tasks that gives.
+//! The topology of an application: which topics it needs, how many partitions its internal topics get, and how many tasks that gives (Kafka's
+//! `InternalTopicManager`).
 
 #![forbid(unsafe_code)]
 
@@ -28,7 +28,7 @@ pub(super) enum Status {
     AssignmentDelayed = 5,
 }
 
-/// A part of a topology that runs by itself.
+/// A subtopology with the number of its tasks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct ConfiguredSubtopology {
     pub(super) tasks: i32,
@@ -84,7 +84,7 @@ impl Plan {
     }
 }
 
-/// The part that reads a topic.
+/// The subtopology that reads a topic.
 pub(super) fn reader_of<'a>(topology: &'a Topology, topic: &str) -> Option<&'a Subtopology> {
     topology
         .subtopologies
@@ -92,7 +92,7 @@ pub(super) fn reader_of<'a>(topology: &'a Topology, topic: &str) -> Option<&'a S
         .find(|subtopology| sources(subtopology).any(|source| source.as_str() == topic))
 }
 
-/// All topics that a part reads.
+/// All topics that a subtopology reads.
 pub(super) fn sources(subtopology: &Subtopology) -> impl Iterator<Item = &StrBytes> {
     subtopology
         .source_topics
@@ -100,7 +100,7 @@ pub(super) fn sources(subtopology: &Subtopology) -> impl Iterator<Item = &StrByt
         .chain(subtopology.repartition_source_topics.iter().map(|topic| &topic.name))
 }
 
-/// Topics of a part that the broker makes.
+/// Topics of a subtopology that the broker makes.
 fn made(subtopology: &Subtopology) -> impl Iterator<Item = &TopicInfo> {
     subtopology.repartition_source_topics.iter().chain(&subtopology.state_changelog_topics)
 }
@@ -128,7 +128,7 @@ impl<'a> Planning<'a> {
         let ids: BTreeSet<_> =
             subtopologies.iter().map(|subtopology| &subtopology.subtopology_id).collect();
         if ids.len() < subtopologies.len() {
-            return Err(Fault::Invalid("two parts of the topology have the same id".to_owned()));
+            return Err(Fault::Invalid("two subtopologies have the same id".to_owned()));
         }
         let sources = subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
         let missing: BTreeSet<&str> =
@@ -149,7 +149,7 @@ impl<'a> Planning<'a> {
                     (Some(sources), Some(own)) => self.align(&sources, &own)?,
                     _ => {
                         let message =
-                            "topics are to have as many partitions as one that is not there";
+                            "a copartition group names a topic that its subtopology does not have";
                         return Err(Fault::Invalid(message.to_owned()));
                     }
                 }
@@ -159,8 +159,7 @@ impl<'a> Planning<'a> {
         for subtopology in subtopologies {
             let counts = self::sources(subtopology).filter_map(|name| self.count(name));
             let Some(tasks) = counts.max() else {
-                let message =
-                    format!("part {} of the topology reads no topic", subtopology.subtopology_id);
+                let message = format!("subtopology {} reads no topic", subtopology.subtopology_id);
                 return Err(Fault::Invalid(message));
             };
             let changelogs = subtopology.state_changelog_topics.iter();
@@ -191,7 +190,7 @@ impl<'a> Planning<'a> {
         found.or_else(|| self.counts.get(name).copied())
     }
 
-    /// A topic between two parts gets as many partitions as the widest topic that the part before it reads, unless the application has
+    /// A topic between two subtopologies gets as many partitions as the widest topic that the subtopology before it reads, unless the application has
     /// said how many.
     fn count_repartition_topics(&mut self) -> Result<(), Fault> {
         let subtopologies = &self.topology.subtopologies;
@@ -222,14 +221,13 @@ impl<'a> Planning<'a> {
                 break;
             }
             if !has_more {
-                let message =
-                    "the topology has a loop: no partitions can be counted for its own topics";
+                let message = "the topology has a loop: the partitions of its repartition topics cannot be computed";
                 return Err(Fault::Invalid(message.to_owned()));
             }
         }
         match own.clone().find(|topic| !self.counts.contains_key(&topic.name)) {
             Some(topic) => Err(Fault::Invalid(format!(
-                "no part of the topology writes {}, which it has to",
+                "no subtopology writes to the repartition topic {}",
                 topic.name
             ))),
             None => Ok(()),
