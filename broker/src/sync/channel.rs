@@ -6,7 +6,7 @@ use super::{Condvar, Mutex};
 use crate::runtime;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::mpsc::{RecvError, RecvTimeoutError, SendError};
+use std::sync::mpsc::{RecvTimeoutError, SendError};
 use std::time::{Duration, Instant};
 
 struct Channel<T> {
@@ -55,8 +55,9 @@ impl<T> Drop for Sender<T> {
 }
 
 impl<T> Receiver<T> {
-    pub(crate) fn recv(&self) -> Result<T, RecvError> {
-        self.recv_until(None).map_err(|_| RecvError)
+    #[cfg(test)]
+    pub(crate) fn recv(&self) -> Result<T, std::sync::mpsc::RecvError> {
+        self.recv_until(None).map_err(|_| std::sync::mpsc::RecvError)
     }
 
     pub(crate) fn recv_timeout(&self, timeout: Duration) -> Result<T, RecvTimeoutError> {
