@@ -57,11 +57,8 @@ struct Entry {
 impl CoordinatorShard for ShareCoordinatorShard {
     type With = ();
 
-    fn load(_: &Context, partition: &Partition) -> Result<ShareCoordinatorShard, Code> {
-        let mut stored = ShareCoordinatorShard {
-            pruned_at: partition.log_start_offset().0,
-            ..ShareCoordinatorShard::default()
-        };
+    fn load(_: &Context, partition: &Partition) -> Result<Self, Code> {
+        let mut stored = Self { pruned_at: partition.log_start_offset().0, ..Self::default() };
         for record in records(partition) {
             let record = record.map_err(|error| code_of(&error))?;
             if stored

@@ -119,16 +119,10 @@ pub(super) struct InFlightRecords {
 
 impl InFlightRecords {
     /// Goes on from what the coordinator has stored. `start` takes the place of its start.
-    pub(super) fn new(stored: &ShareState, start: i64, counts: Arc<Counts>) -> InFlightRecords {
+    pub(super) fn new(stored: &ShareState, start: i64, counts: Arc<Counts>) -> Self {
         let changes = (start != stored.start).then(Vec::new);
-        let mut in_flight = InFlightRecords {
-            start,
-            end: start,
-            log_start: 0,
-            batches: BTreeMap::new(),
-            changes,
-            counts,
-        };
+        let mut in_flight =
+            Self { start, end: start, log_start: 0, batches: BTreeMap::new(), changes, counts };
         for one in merged(stored.state_batches.iter(), start) {
             let state =
                 Some(one.delivery_state).filter(|state| (ACCEPTED..=ARCHIVED).contains(state));

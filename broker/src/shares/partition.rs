@@ -71,22 +71,13 @@ enum DeadLetterState {
 }
 
 impl SharePartition {
-    pub(super) fn new(
-        shares: &Arc<Shares>,
-        key: SharePartitionKey,
-        topic: &Topic,
-    ) -> Arc<SharePartition> {
+    pub(super) fn new(shares: &Arc<Shares>, key: SharePartitionKey, topic: &Topic) -> Arc<Self> {
         let inner = Mutex::new(SharePartitionState {
             open: Ok(None),
             waiters: VecDeque::new(),
             unstored: Vec::new(),
         });
-        Arc::new(SharePartition {
-            key,
-            topic: topic.name.clone(),
-            shares: Arc::clone(shares),
-            inner,
-        })
+        Arc::new(Self { key, topic: topic.name.clone(), shares: Arc::clone(shares), inner })
     }
 
     fn context(&self) -> &Arc<Context> {
@@ -102,7 +93,7 @@ impl SharePartition {
     }
 
     /// Asks the coordinator how far the group has got.
-    pub(super) fn load(self: &Arc<SharePartition>, topic: &Arc<Topic>) {
+    pub(super) fn load(self: &Arc<Self>, topic: &Arc<Topic>) {
         let this = Arc::clone(self);
         self.context().with_leader(topic, self.key.partition, move |leader| {
             let Ok(leader) = leader.inspect_err(|code| this.fail(*code)) else { return };
@@ -157,13 +148,13 @@ impl SharePartition {
     }
 
     /// Ends the share partition. The next request of a consumer loads a new one.
-    pub(super) fn fail(self: &Arc<SharePartition>, code: Code) {
+    pub(super) fn fail(self: &Arc<Self>, code: Code) {
         self.inner.lock().open = Err(for_consumers(code));
         self.poll();
     }
 
     /// Changes the share partition if it is open, and starts what is due then.
-    fn change(self: &Arc<SharePartition>, change: impl FnOnce(&mut Loaded)) {
+    fn change(self: &Arc<Self>, change: impl FnOnce(&mut Loaded)) {
         if let Ok(Some(open)) = self.inner.lock().open() {
             change(open);
         }
@@ -216,7 +207,7 @@ impl SharePartition {
     }
 
     /// Wakes a request when there may be records for it. Requests have their turns in the order in which they came.
-    pub(crate) fn wait(self: &Arc<SharePartition>, waiter: Weak<dyn Waiter>) {
+    pub(crate) fn wait(self: &Arc<Self>, waiter: Weak<dyn Waiter>) {
         let mut inner = self.inner.lock();
         if inner.waiters.len() == inner.waiters.capacity() {
             inner.waiters.retain(|waiter| waiter.strong_count() > 0);
@@ -227,14 +218,14 @@ impl SharePartition {
     }
 
     /// Calls `callback` when the share partition is loaded, and the coordinator has committed its changes so far.
-    pub(super) fn when_open(self: &Arc<SharePartition>, callback: Callback) {
+    pub(super) fn when_open(self: &Arc<Self>, callback: Callback) {
         self.inner.lock().unstored.push(callback);
         self.poll();
     }
 
     /// Takes the acknowledgements of a consumer. `callback` runs when the coordinator has committed them.
     pub(crate) fn acknowledge(
-        self: &Arc<SharePartition>,
+        self: &Arc<Self>,
         member_id: &StrBytes,
         all: &[AcknowledgementBatch],
         callback: Callback,
@@ -257,18 +248,18 @@ impl SharePartition {
     }
 
     /// Releases the records of a consumer that has left.
-    pub(super) fn release(self: &Arc<SharePartition>, member_id: &StrBytes) {
+    pub(super) fn release(self: &Arc<Self>, member_id: &StrBytes) {
         self.change(|open| open.in_flight.release(|owner, _| owner == member_id, &self.rules()));
     }
 
     /// Starts what is due after a change.
-    pub(crate) fn poll(self: &Arc<SharePartition>) {
+    pub(crate) fn poll(self: &Arc<Self>) {
         self.write();
         self.set_timer();
         self.wake();
     }
 
-    fn write(self: &Arc<SharePartition>) {
+    fn write(self: &Arc<Self>) {
         let mut inner = self.inner.lock();
         let change = match inner.open() {
             Ok(Some(open)) if !open.is_writing => {
@@ -308,7 +299,7 @@ impl SharePartition {
     }
 
     /// Has another thread write the dead letters of the first records that wait for them.
-    fn copy(self: &Arc<SharePartition>, open: &mut Loaded) {
+    fn copy(self: &Arc<Self>, open: &mut Loaded) {
         if open.dead_letters != DeadLetterState::Idle {
             return;
         }
@@ -333,7 +324,7 @@ impl SharePartition {
     }
 
     /// Tries the dead letters again after a failure.
-    pub(super) fn resume_letters(self: &Arc<SharePartition>) {
+    pub(super) fn resume_letters(self: &Arc<Self>) {
         self.change(|open| {
             if open.dead_letters == DeadLetterState::Paused {
                 open.dead_letters = DeadLetterState::Idle;
@@ -341,7 +332,7 @@ impl SharePartition {
         });
     }
 
-    fn set_timer(self: &Arc<SharePartition>) {
+    fn set_timer(self: &Arc<Self>) {
         let mut inner = self.inner.lock();
         let Ok(Some(open @ Loaded { has_timer: false, .. })) = &mut inner.open else { return };
         let Some(due_ms) = open.in_flight.next_due_ms() else { return };
@@ -361,7 +352,7 @@ impl SharePartition {
     }
 
     /// Wakes one request if there is something for it; that one wakes the next. Otherwise the share partition watches the log for all of them.
-    fn wake(self: &Arc<SharePartition>) {
+    fn wake(self: &Arc<Self>) {
         loop {
             let mut inner = self.inner.lock();
             if inner.waiters.is_empty() {
@@ -393,11 +384,7 @@ impl SharePartition {
         }
     }
 
-    fn watch(
-        self: &Arc<SharePartition>,
-        interest: (loglane::Partition, Offset),
-        rules: &QueueRules,
-    ) {
+    fn watch(self: &Arc<Self>, interest: (loglane::Partition, Offset), rules: &QueueRules) {
         let (this, timers) = (Arc::downgrade(self), Arc::clone(&self.context().timers));
         match self.context().engine.long_poll(&[interest], 1, POLL_INTERVAL, rules.isolation) {
             // The engine may answer at once, and the next watch must not begin within this one.

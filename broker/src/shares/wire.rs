@@ -134,12 +134,8 @@ impl QueuedRequest for PersisterRequest {
         self.key.clone()
     }
 
-    fn send_batch(
-        to: &mut BrokerClient,
-        all: BTreeMap<SharePartitionKey, PersisterRequest>,
-    ) -> Vec<PersisterRequest> {
-        let mut requests: BTreeMap<(StrBytes, PersisterApi), Vec<PersisterRequest>> =
-            BTreeMap::new();
+    fn send_batch(to: &mut BrokerClient, all: BTreeMap<SharePartitionKey, Self>) -> Vec<Self> {
+        let mut requests: BTreeMap<(StrBytes, PersisterApi), Vec<Self>> = BTreeMap::new();
         for (key, queued) in all {
             requests.entry((key.group, queued.api)).or_default().push(queued);
         }

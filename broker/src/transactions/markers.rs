@@ -86,8 +86,8 @@ impl PendingCompletion {
         id: &str,
         decided: Transaction,
         reply: Option<Reply>,
-    ) -> Arc<PendingCompletion> {
-        Arc::new(PendingCompletion {
+    ) -> Arc<Self> {
+        Arc::new(Self {
             context: Arc::clone(shard.context),
             log: Arc::clone(shard.partition),
             id: id.to_owned(),
@@ -98,7 +98,7 @@ impl PendingCompletion {
         })
     }
 
-    fn write_markers(self: &Arc<PendingCompletion>, coordinator_epoch: i32) {
+    fn write_markers(self: &Arc<Self>, coordinator_epoch: i32) {
         let partitions = self.decided.partitions.iter();
         let partitions = partitions
             .flat_map(|(topic, all)| all.iter().map(move |partition| (topic, *partition)));
@@ -118,7 +118,7 @@ impl PendingCompletion {
     }
 
     /// Has the marker written to partitions.
-    fn mark(self: &Arc<PendingCompletion>, targets: Vec<MarkerTarget>) {
+    fn mark(self: &Arc<Self>, targets: Vec<MarkerTarget>) {
         match &self.context.member {
             // The next coordinator finds the decision in the log.
             _ if !self.log.is_here() => self.answer(),
@@ -128,7 +128,7 @@ impl PendingCompletion {
     }
 
     /// Sends the marker to the brokers of a cluster that lead the partitions.
-    fn send(self: &Arc<PendingCompletion>, member: &Member, targets: Vec<MarkerTarget>) {
+    fn send(self: &Arc<Self>, member: &Member, targets: Vec<MarkerTarget>) {
         let image = member.image();
         let mut by_leader: BTreeMap<Option<BrokerId>, Vec<MarkerTarget>> = BTreeMap::new();
         for target in targets {
@@ -157,11 +157,7 @@ impl PendingCompletion {
         }
     }
 
-    fn sent(
-        self: &Arc<PendingCompletion>,
-        targets: Vec<MarkerTarget>,
-        answers: Vec<Result<(), Code>>,
-    ) {
+    fn sent(self: &Arc<Self>, targets: Vec<MarkerTarget>, answers: Vec<Result<(), Code>>) {
         let mut again = Vec::new();
         for (target, answer) in targets.into_iter().zip(answers) {
             match answer {
@@ -185,7 +181,7 @@ impl PendingCompletion {
     }
 
     /// Writes the marker to a partition of a single broker.
-    fn append(self: &Arc<PendingCompletion>, target: MarkerTarget) {
+    fn append(self: &Arc<Self>, target: MarkerTarget) {
         let Some(topic) = self.context.topics.by_name(&target.topic) else {
             // The topic was deleted, and the records with it.
             return target.done();
@@ -214,11 +210,7 @@ impl PendingCompletion {
         }
     }
 
-    fn appended(
-        self: &Arc<PendingCompletion>,
-        mut target: MarkerTarget,
-        marked: Result<(), Uncommitted>,
-    ) {
+    fn appended(self: &Arc<Self>, mut target: MarkerTarget, marked: Result<(), Uncommitted>) {
         match marked {
             Ok(()) => {
                 if target.topic == OFFSETS {
@@ -254,16 +246,13 @@ impl PendingCompletion {
         }
     }
 
-    fn retry_markers(self: &Arc<PendingCompletion>, targets: Vec<MarkerTarget>) {
+    fn retry_markers(self: &Arc<Self>, targets: Vec<MarkerTarget>) {
         self.answer();
         self.retry(move |this| this.mark(targets));
     }
 
     /// Runs a task after a pause, since a write has failed.
-    fn retry(
-        self: &Arc<PendingCompletion>,
-        task: impl FnOnce(&Arc<PendingCompletion>) + Send + 'static,
-    ) {
+    fn retry(self: &Arc<Self>, task: impl FnOnce(&Arc<Self>) + Send + 'static) {
         let failures = self.failures.fetch_add(1, Ordering::Relaxed).min(10);
         let this = Arc::clone(self);
         self.context
@@ -273,7 +262,7 @@ impl PendingCompletion {
 
     /// Stores that the transaction is over. Nobody waits for this. The record is in the log before the next transaction, and if it is missing
     /// after a crash, the markers are written once more.
-    fn complete(self: &Arc<PendingCompletion>) {
+    fn complete(self: &Arc<Self>) {
         let this = Arc::clone(self);
         self.log.resume(move |shard| {
             if shard.state.get(&this.id) != Some(&this.decided) {
@@ -284,7 +273,7 @@ impl PendingCompletion {
             let later = Arc::clone(&this);
             let settle = move |_: &mut ShardContext<'_>, outcome| {
                 if outcome == WriteOutcome::RolledBack {
-                    later.retry(PendingCompletion::complete);
+                    later.retry(Self::complete);
                 }
             };
             shard.write(&this.id, next, now, settle, |_, _| {});
