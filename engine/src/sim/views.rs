@@ -484,6 +484,42 @@ fn a_view_beside_a_writer_shows_what_the_writers_own_readers_see() {
 }
 
 #[test]
+fn a_refreshed_view_shows_what_a_new_one_does_wherever_a_truncation_stands() {
+    for deletes in [false, true] {
+        for at in 0.. {
+            let world = SimWorld::new(1);
+            world.make_dir_all(DIR);
+            let mut writer = Writer::new(1, &world);
+            writer.open().unwrap();
+            writer.append().unwrap();
+            let mut old = view(&world, true).unwrap();
+            (0..8).for_each(|_| writer.append().unwrap());
+            let partition = writer.partition.clone().unwrap();
+            let last = partition.log_end_offset().0 - 1;
+            if deletes {
+                partition.delete_records(Offset(last - 5)).unwrap();
+                writer.engine.as_ref().unwrap().checkpoint().unwrap();
+            }
+            // The truncation stops at this I/O.
+            let stop = world.ios() + at;
+            world.fail_at(stop, libc::EIO);
+            let _ = partition.truncate(Offset(last));
+            let is_done = world.ios() <= stop;
+            world.clear_faults();
+            // The read notices the truncation, and takes a snapshot that ends where the old one did.
+            read_view(&old).unwrap();
+            old.refresh().unwrap();
+            let new = read_view(&view(&world, true).unwrap()).unwrap();
+            assert_eq!(read_view(&old).unwrap(), new, "I/O {at}, deletes: {deletes}");
+            writer.abandon();
+            if is_done {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
 fn a_view_after_a_crash_shows_what_the_next_engine_finds() {
     let seeds = seeds(400);
     let all = seeds.clone().count();

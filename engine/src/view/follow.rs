@@ -97,10 +97,14 @@ impl LogSnapshot {
         if !self.holds(source)? || !self.is_up_to_date(source)? {
             return Ok(false);
         }
+        let mut follow = self.follow.lock();
+        // A snapshot that replaced another in a read ends where that one did. Only a new one has the log's own start and end.
+        if self.shared.offsets.log_end() < follow.next_offset {
+            return Ok(false);
+        }
         if self.is_being_cut() {
             return Ok(true);
         }
-        let mut follow = self.follow.lock();
         if !follow.is_on_disk {
             return Ok(!(source.is_live)());
         }
