@@ -17,6 +17,7 @@ use std::sync::Arc;
 pub(super) struct Audit<'a> {
     segment: &'a Arc<Segment>,
     epochs: Arc<Epochs>,
+    log_start: i64,
     last: Option<AuditedBatch>,
     /// No offset is missing before the last batch.
     is_dense: bool,
@@ -36,19 +37,27 @@ struct AuditedBatch {
 
 impl<'a> Audit<'a> {
     pub(super) fn new(log: &LogShared, segment: &'a Arc<Segment>) -> Audit<'a> {
-        Audit { segment, epochs: log.epochs.load_full(), last: None, is_dense: true, found: None }
+        let (epochs, log_start) = (log.epochs.load_full(), log.offsets.log_start());
+        Audit { segment, epochs, log_start, last: None, is_dense: true, found: None }
+    }
+
+    /// A batch below the log start may have any epoch: a follower that has truncated to its log start takes the new leader's
+    /// batches, whose epochs may be lower.
+    fn is_deleted(&self, header: &BatchHeader) -> bool {
+        header.next_offset() <= self.log_start
     }
 
     /// Takes the next whole batch.
     pub(super) fn batch(&mut self, position: u64, header: &BatchHeader) {
-        let listed = self.epochs.at(header.base_offset);
+        let listed = self.epochs.at(header.base_offset).filter(|_| !self.is_deleted(header));
         let other_epoch = listed.filter(|listed| *listed != header.leader_epoch);
         let (mut follows, mut follows_listed) = (self.segment.base_offset(), true);
         if let Some(last) = self.last.take() {
             (follows, follows_listed) = (last.header.next_offset(), last.other_epoch.is_none());
             self.is_dense &= last.header.base_offset == last.follows;
             // After a crash the first epoch of a log is read from its first batch, so the list may be wrong with it.
-            if last.position == 0 && last.header.leader_epoch > header.leader_epoch {
+            let is_first = last.position == 0 && !self.is_deleted(&last.header);
+            if is_first && last.header.leader_epoch > header.leader_epoch {
                 self.wrong_epoch(&last, header.leader_epoch);
             } else {
                 self.check_epoch(&last, other_epoch.is_none());

@@ -35,7 +35,8 @@ pub(super) fn read(
     // One that begins at the end of a log whose records were all deleted is true until a restart.
     let epochs_end = if opening.mode == Mode::Parked { log_end + 1 } else { log_end };
     if let Some((path, reason)) = lost {
-        let epochs = Epochs::new(from_batches(opening, segments)?, log_start, epochs_end);
+        let epochs =
+            Epochs::new(from_batches(opening, segments, log_start)?, log_start, epochs_end);
         let partition = &opening.name;
         tracing::warn!(%partition, file = %path.display(), reason, "rebuilding the leader epoch cache from the log");
         report.indexes_rebuilt.push((path, format!("{reason}; read from the log instead")));
@@ -76,9 +77,13 @@ fn first_epoch(opening: &Opening<'_>, segment: &Arc<Segment>) -> Result<Option<(
     }
 }
 
-/// All epochs that batches have. They never fall within a log, so a segment that begins as the next one does has no
-/// other between.
-fn from_batches(opening: &Opening<'_>, segments: &SegmentList) -> Result<Vec<(i32, i64)>> {
+/// All epochs that batches have. They never fall above the log start, so a segment there that begins as the next one does has no
+/// other between. Up to the log start they may: a follower that has truncated to it takes batches of any epoch.
+fn from_batches(
+    opening: &Opening<'_>,
+    segments: &SegmentList,
+    log_start: i64,
+) -> Result<Vec<(i32, i64)>> {
     let mut epochs = Epochs::default();
     let filled: Vec<&Arc<Segment>> = segments.iter().filter(|s| s.tail().bytes > 0).collect();
     let firsts: Result<Vec<_>> = filled.iter().map(|s| first_epoch(opening, s)).collect();
@@ -87,17 +92,22 @@ fn from_batches(opening: &Opening<'_>, segments: &SegmentList) -> Result<Vec<(i3
         let first = firsts.get(number).copied().flatten();
         let next = firsts.get(number + 1).copied().flatten();
         match (first, next) {
-            (Some((epoch, start)), Some((next, _))) if epoch == next => {
+            (Some((epoch, start)), Some((next, _))) if epoch == next && start >= log_start => {
                 epochs.assign(epoch, start);
             }
-            _ => walk(opening, segment, &mut epochs)?,
+            _ => walk(opening, segment, log_start, &mut epochs)?,
         }
     }
     Ok(epochs.entries().to_vec())
 }
 
 /// Reads every header of a segment.
-fn walk(opening: &Opening<'_>, segment: &Arc<Segment>, epochs: &mut Epochs) -> Result<()> {
+fn walk(
+    opening: &Opening<'_>,
+    segment: &Arc<Segment>,
+    log_start: i64,
+    epochs: &mut Epochs,
+) -> Result<()> {
     let file = segment.file(&opening.open_files)?;
     let mut headers = Headers::new(&file, segment.tail().bytes.into());
     let (mut position, mut next_offset) = (0, segment.base_offset());
@@ -105,7 +115,8 @@ fn walk(opening: &Opening<'_>, segment: &Arc<Segment>, epochs: &mut Epochs) -> R
         match segment.header(&mut headers, position) {
             Ok(header) => {
                 let epoch = header.leader_epoch.max(0);
-                if epochs.latest().is_none_or(|latest| latest < epoch) {
+                let may_fall = header.base_offset <= log_start && header.leader_epoch >= 0;
+                if may_fall || epochs.latest().is_none_or(|latest| latest < epoch) {
                     epochs.assign(epoch, header.base_offset);
                 }
                 position += header.total_bytes() as u64;
