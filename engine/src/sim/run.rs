@@ -121,6 +121,8 @@ pub(super) struct Life {
     pub(super) verbose: bool,
     pub(super) retention_context: Vec<Terms>,
     pub(super) leases: Leases,
+    /// A member may have lost its broker epoch since it last joined (`member.rs`).
+    may_lack_epoch: bool,
 }
 
 /// An append or a change of values, in the order they were handed in.
@@ -188,6 +190,7 @@ impl Life {
             verbose: std::env::var_os("SEED").is_some(),
             retention_context: (0..partitions).map(|_| Terms::default()).collect(),
             leases: Leases::new(plan.seed),
+            may_lack_epoch: false,
         }
     }
 
@@ -288,7 +291,7 @@ impl Life {
             .map_err(|e| format!("open: {e}"))?;
         self.partitions.clear();
         if self.plan.is_member {
-            super::member::join(&engine)?;
+            super::member::join(&engine, std::mem::take(&mut self.may_lack_epoch))?;
         }
         for number in 0..self.plan.partitions {
             let partition = match engine.partition(TOPIC, number) {
@@ -389,6 +392,7 @@ impl Life {
             }
             self.drop_engine();
             self.world.crash(kind);
+            self.may_lack_epoch |= super::member::has_lost_session(&self.world);
             if kind == CrashKind::Power {
                 died = Died::Machine;
             }
