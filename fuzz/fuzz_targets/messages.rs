@@ -22,7 +22,8 @@ fuzz_target!(|input: &[u8]| {
     let versions = key.versions();
     let version = versions.min + i16::from(*version) % (versions.max - versions.min + 1);
     if let Ok(written) = key.rewrite_request(message, version) {
-        let again = key.rewrite_request(written.clone(), version).expect("a request that was written");
+        let again =
+            key.rewrite_request(written.clone(), version).expect("a request that was written");
         assert_eq!(again, written);
     }
 });

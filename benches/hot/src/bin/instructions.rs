@@ -80,7 +80,9 @@ fn main() -> ExitCode {
             Err(error) => error,
             Ok(count) if count > limit => format!("{count} of at most {limit}: TOO MANY"),
             Ok(count) if count < limit / 3 => {
-                format!("{count}, a third of its limit of {limit}: is the work done? Then lower the limit")
+                format!(
+                    "{count}, a third of its limit of {limit}: is the work done? Then lower the limit"
+                )
             }
             Ok(count) => {
                 println!("{name:8} {count:>9} instructions, at most {limit}");
