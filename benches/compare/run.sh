@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Loglane and its peers on the same work; README.md says how.
-#   run.sh                            builds, measures and reports, to benches/results/<day>-<cores>-cores
+#   run.sh                            builds, measures and reports, to benches/results
 #   run.sh build                      brings the peers and builds them; those that this machine cannot build are left out
 #   run.sh measure FOLDER [option..]  adds rounds to FOLDER/rounds.jsonl; options are those of `compare run`
 #   run.sh machine FOLDER             adds what no peer takes part in: readers, and appends that come when they are due
@@ -134,7 +134,7 @@ case ${1:-all} in
     report) report "$2" ;;
     all | --*)
         [ "${1:-all}" = all ] && shift $#
-        folder=$root/benches/results/$(date -u +%F)-$(nproc)-cores
+        folder=$root/benches/results
         build
         rm -f "$folder/rounds.jsonl"
         measure "$folder" "$@"

@@ -9,7 +9,7 @@ version=$(sed -nE 's/^version = "(.*)"/\1/p' Cargo.toml)
 rm -rf "$site"
 mkdir -p "$site"
 cp -r docs/img docs/site/site.css "$site/"
-for plot in benches/results/*/*.svg; do install -D -m 644 "$plot" "$site/${plot#benches/}"; done
+for plot in benches/results/*.svg; do install -D -m 644 "$plot" "$site/${plot#benches/}"; done
 
 missing=''
 if ! command -v go >/dev/null; then missing+=' Go'; fi
