@@ -150,10 +150,10 @@ kafka-agent: ## the agent that has an unmodified Kafka 4.3.1 store through Logla
 	@bindings/java/kafka/build.sh
 
 kafka: kafka-agent ## Kafka 4.3.1 on Loglane: one broker on 127.0.0.1:9092, until Ctrl-C (docs/KAFKA.md; PORT=n SET="property=value ...")
-	@bindings/java/kafka/cluster.sh run 1
+	@tests/kafka/cluster.sh run 1
 
 kafka-cluster: kafka-agent ## the same with three brokers, from port 9092 on
-	@bindings/java/kafka/cluster.sh run 3
+	@tests/kafka/cluster.sh run 3
 
 kafka-test: kafka-agent ## killed leaders, power cuts and other clients against it: twelve minutes (power cuts need root)
 	@bindings/java/kafka/test.sh

@@ -18,7 +18,7 @@ done
 work=$(mktemp -d -p "${TMPDIR:-/tmp}")
 brokers=()
 trap 'kill "${brokers[@]}" 2>/dev/null || true; wait; rm -rf "$work"' EXIT
-tool() { bindings/java/kafka/tool.sh "$@"; }
+tool() { tests/kafka/tool.sh "$@"; }
 tests/kafka/setup.sh
 
 # Milliseconds until the broker answers the first request: ApiVersions 0, whose response begins with its size.
@@ -87,7 +87,7 @@ for number in "${!kinds[@]}"; do
     if [[ $kind == kafka* ]]; then
         properties=(log.segment.delete.delay.ms=0)
         [ "$kind" = kafka ] || properties+=(log.flush.interval.messages=1)
-        PORT=$port bindings/java/kafka/cluster.sh format "$dir" 1 "${properties[@]}"
+        PORT=$port tests/kafka/cluster.sh format "$dir" 1 "${properties[@]}"
     fi
     start "$kind" "$dir"
     brokers+=("$broker")

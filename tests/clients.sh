@@ -2,7 +2,7 @@
 # Clients of Kafka against `loglane serve`, in suites:
 #   first-steps  what guides begin with, by Kafka's own tools
 #   go           what people do first with sarama and franz-go: tests/clients/go
-#   java         the Java tests of bindings/java/kafka/tests, with Streams and Connect
+#   java         Kafka's Java clients, Streams and Connect: tests/clients/java
 #   franz-go     its own suite; RECORDS=20000 is how many it moves in each test
 # usage: clients.sh [PROGRAM] [SUITE ...]
 set -euo pipefail
@@ -31,7 +31,7 @@ for suite in "${suites[@]}"; do
         first-steps) BOOTSTRAP=$address tests/clients/first-steps.sh ;;
         # They wait more than they compute.
         go) (cd tests/clients/go && BOOTSTRAP=$address go test -count=1 -parallel 64 ./...) ;;
-        java) BOOTSTRAP=$address bindings/java/kafka/tests/run.sh clients ;;
+        java) BOOTSTRAP=$address tests/clients/java/run.sh ;;
         franz-go)
             (
                 cd "$work"

@@ -93,7 +93,7 @@ try() { # COMMAND
         local code=0
         tests/kafka/setup.sh || code=$?
         [ $code != 3 ] || { echo "SKIPPED: the README's console consumer needs Java and Maven"; return; }
-        prints "\"\$LOGLANE/bindings/java/kafka/tool.sh\" ${1/localhost:9092/$address} --max-messages 1 --timeout-ms 120000" '^hello$'
+        prints "\"\$LOGLANE/tests/kafka/tool.sh\" ${1/localhost:9092/$address} --max-messages 1 --timeout-ms 120000" '^hello$'
         ;;
     *) fail "there is no rule for the command: $1" ;;
     esac

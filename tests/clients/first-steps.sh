@@ -2,7 +2,7 @@
 # What every guide to Kafka begins with, by Kafka's own tools: a topic, a console producer and a console consumer, a log file that grows.
 # usage: BOOTSTRAP=host:port first-steps.sh
 set -euo pipefail
-tools=$(cd "$(dirname "$0")/../.." && pwd)/bindings/java/kafka/tool.sh
+tools=$(cd "$(dirname "$0")/../.." && pwd)/tests/kafka/tool.sh
 work=$(mktemp -d)
 tail=''
 trap '[ -z "$tail" ] || kill "$tail" 2>/dev/null || true; rm -rf "$work"' EXIT

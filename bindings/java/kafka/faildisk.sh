@@ -6,6 +6,7 @@
 # stdout: the line of `load` (tests/kafka/README.md). Exit 1 if something that was acknowledged is missing.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+kafka=$here/../../../tests/kafka
 skip() { echo "faildisk: skipped: $1" >&2; exit 3; }
 fail() { echo "faildisk: $1" >&2; exit 1; }
 [ "$(id -u)" = 0 ] || skip 'it mounts file systems, so it needs root'
@@ -18,7 +19,7 @@ seconds=${1:-20}
 dir=$(mktemp -d)
 below=$dir/below disk=$dir/1/disk log=$dir/1/broker.log
 cleanup() {
-    "$here/cluster.sh" kill "$dir" 1 2>/dev/null || true
+    "$kafka/cluster.sh" kill "$dir" 1 2>/dev/null || true
     umount -l "$disk" 2>/dev/null || true
     umount -l "$below" 2>/dev/null || true
     rm -rf "$dir"
@@ -30,11 +31,11 @@ truncate -s 1G "$below/disk.img"
 mkfs.ext4 -q -F -E lazy_itable_init=1 -J size=8 "$below/disk.img"
 mount -o loop "$below/disk.img" "$disk"
 # Kafka's own checkpoints would meet the fault too: the journal is to be the first.
-PORT=$((20000 + RANDOM % 8000)) "$here/cluster.sh" format "$dir" 1 "log.dirs=$dir/1/data,$disk/data" \
+PORT=$((20000 + RANDOM % 8000)) "$kafka/cluster.sh" format "$dir" 1 "log.dirs=$dir/1/data,$disk/data" \
     loglane.journal.bytes=1048576 replica.high.watermark.checkpoint.interval.ms=3600000 \
     log.flush.offset.checkpoint.interval.ms=3600000 log.flush.start.offset.checkpoint.interval.ms=3600000 >&2
-"$here/cluster.sh" start "$dir" 1 >&2
-"$here/../../../tests/kafka/run.sh" load "$(cat "$dir/bootstrap")" load 6 "$seconds" "${ACKS:-all}" >"$dir/load.txt" 2>"$dir/load.err" &
+"$kafka/cluster.sh" start "$dir" 1 >&2
+"$kafka/run.sh" load "$(cat "$dir/bootstrap")" load 6 "$seconds" "${ACKS:-all}" >"$dir/load.txt" 2>"$dir/load.err" &
 load=$!
 sleep $((seconds / 2))
 [ -n "$(ls -d "$disk"/data/load-* 2>/dev/null)" ] || fail 'no partition of the topic is on the disk that is to fail'
@@ -49,23 +50,23 @@ if [ -z "${STOCK:-}" ]; then
     export BOOTSTRAP
     BOOTSTRAP=$(cat "$dir/bootstrap")
     for ((try = 0; ; try++)); do
-        "$here/tool.sh" topics --describe --topic load 2>/dev/null | grep -q 'Leader: none' && break
+        "$kafka/tool.sh" topics --describe --topic load 2>/dev/null | grep -q 'Leader: none' && break
         [ $try -lt 10 ] || fail 'partitions on the failed disk still have a leader'
     done
-    "$here/tool.sh" topics --create --topic after --partitions 1 >/dev/null 2>&1
-    echo served | "$here/tool.sh" console-producer --topic after --command-property acks=all
-    [ "$("$here/tool.sh" console-consumer --topic after --from-beginning --max-messages 1 2>/dev/null)" = served ] ||
+    "$kafka/tool.sh" topics --create --topic after --partitions 1 >/dev/null 2>&1
+    echo served | "$kafka/tool.sh" console-producer --topic after --command-property acks=all
+    [ "$("$kafka/tool.sh" console-consumer --topic after --from-beginning --max-messages 1 2>/dev/null)" = served ] ||
         fail 'the disk that works is not served'
 else
     sleep $((seconds / 2 + 2))
 fi
-"$here/cluster.sh" kill "$dir" 1
+"$kafka/cluster.sh" kill "$dir" 1
 for ((try = 0; try < 100; try++)); do umount "$disk" 2>/dev/null && break; sleep 0.1; done
 rm "$below/filler"
 mount -o remount,size=1g "$below"
 e2fsck -fy "$below/disk.img" >"$dir/fsck" 2>&1 || [ $? -le 2 ] || { cat "$dir/fsck" >&2; fail 'the disk is beyond repair'; }
 mount -o loop "$below/disk.img" "$disk"
-"$here/cluster.sh" start "$dir" 1 >&2
+"$kafka/cluster.sh" start "$dir" 1 >&2
 code=0
 wait "$load" || code=$?
 grep -h '(loglane)' "$log" | grep recovered >&2 || true

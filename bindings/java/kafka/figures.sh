@@ -6,11 +6,12 @@
 #         consumer MB/s and the same CPU: medians
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+kafka=$here/../../../tests/kafka
 rounds=${1:-3} records=${2:-200000}
 dir=$(mktemp -d)
 kinds=(stock flushed loglane)
 cleanup() {
-    for kind in stock loglane; do "$here/cluster.sh" kill "$dir/$kind" 1 2>/dev/null || true; done
+    for kind in stock loglane; do "$kafka/cluster.sh" kill "$dir/$kind" 1 2>/dev/null || true; done
     rm -rf "$dir"
 }
 trap cleanup EXIT
@@ -18,8 +19,8 @@ port=$((20000 + RANDOM % 8000))
 # As Kafka's own script starts a broker; in tests it is compiled less, and ready sooner.
 export KAFKA_OPTS='-Xmx1g -XX:TieredStopAtLevel=4 -XX:-UseSerialGC -XX:+UseG1GC -XX:MaxGCPauseMillis=20'
 for kind in stock loglane; do
-    PORT=$port "$here/cluster.sh" format "$dir/$kind" 1 log.retention.ms=-1 >&2
-    if [ $kind = stock ]; then STOCK=1 "$here/cluster.sh" start "$dir/$kind" 1; else "$here/cluster.sh" start "$dir/$kind" 1; fi
+    PORT=$port "$kafka/cluster.sh" format "$dir/$kind" 1 log.retention.ms=-1 >&2
+    if [ $kind = stock ]; then STOCK=1 "$kafka/cluster.sh" start "$dir/$kind" 1; else "$kafka/cluster.sh" start "$dir/$kind" 1; fi
     port=$((port + 1))
 done
 ticks=$(getconf CLK_TCK)
@@ -34,10 +35,10 @@ run() { # kind, partitions
     export BOOTSTRAP
     BOOTSTRAP=$(cat "$dir/$at/bootstrap")
     start=$(cpu "$dir/$at")
-    sent=$("$here/tool.sh" producer-perf-test --topic "$topic" --num-records "$records" --record-size "$size" \
+    sent=$("$kafka/tool.sh" producer-perf-test --topic "$topic" --num-records "$records" --record-size "$size" \
         --throughput -1 --command-property acks="${ACKS:-all}" batch.size="${BATCH:-16384}" 2>/dev/null | tail -n 1)
     between=$(cpu "$dir/$at")
-    seen=$("$here/tool.sh" consumer-perf-test --topic "$topic" --num-records "$records" --hide-header 2>/dev/null | tail -n 1)
+    seen=$("$kafka/tool.sh" consumer-perf-test --topic "$topic" --num-records "$records" --hide-header 2>/dev/null | tail -n 1)
     end=$(cpu "$dir/$at")
     # Of a consumer's time, what it fetched in: joining its group is no reading.
     sed -E 's/.* ([0-9.]+) records\/sec \(([0-9.]+) MB.* ([0-9]+) ms 50th.* ([0-9]+) ms 99th.*/\1 \2 \3 \4/' <<<"$sent" |
@@ -49,7 +50,7 @@ for partitions in ${PARTITIONS:-1 16 200}; do
     for kind in "${kinds[@]}"; do
         at=$kind more=()
         [ "$kind" = flushed ] && at=stock more=(--config flush.messages=1)
-        BOOTSTRAP=$(cat "$dir/$at/bootstrap") "$here/tool.sh" topics --create --topic "$kind-$partitions" \
+        BOOTSTRAP=$(cat "$dir/$at/bootstrap") "$kafka/tool.sh" topics --create --topic "$kind-$partitions" \
             --partitions "$partitions" "${more[@]}" >/dev/null 2>&1
     done
 done

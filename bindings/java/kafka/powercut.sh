@@ -5,6 +5,7 @@
 # stdout: the line of `load` (tests/kafka/README.md). Exit 1 if something that was acknowledged is missing.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+kafka=$here/../../../tests/kafka
 skip() { echo "powercut: skipped: $1" >&2; exit 3; }
 [ "$(id -u)" = 0 ] || skip 'it mounts file systems, so it needs root'
 [ -e /dev/loop-control ] || skip 'there is no /dev/loop-control (modprobe loop)'
@@ -16,7 +17,7 @@ seconds=${1:-40}
 dir=$(mktemp -d)
 mapfile -t nodes < <(seq "${BROKERS:-3}")
 cleanup() {
-    for node in "${nodes[@]}"; do "$here/cluster.sh" kill "$dir" "$node" 2>/dev/null || true; done
+    for node in "${nodes[@]}"; do "$kafka/cluster.sh" kill "$dir" "$node" 2>/dev/null || true; done
     for node in "${nodes[@]}"; do umount -l "$dir/$node/disk" 2>/dev/null || true; done
     rm -rf "$dir"
 }
@@ -30,7 +31,7 @@ for node in "${nodes[@]}"; do
 done
 mount_disks
 port=$((20000 + RANDOM % 8000))
-PORT=$port "$here/cluster.sh" format "$dir" "${#nodes[@]}" >&2
+PORT=$port "$kafka/cluster.sh" format "$dir" "${#nodes[@]}" >&2
 for node in "${nodes[@]}"; do
     # Apart, so that the metadata log of the controllers is the same in both runs: Kafka syncs that one itself.
     sed -i "s|^log.dirs=.*|log.dirs=$dir/$node/disk/data\nmetadata.log.dir=$dir/$node/data|" "$dir/$node/server.properties"
@@ -42,20 +43,20 @@ for node in "${nodes[@]}"; do
     "$JAVA_HOME/bin/java" -cp "$here/../../../.cache/kafka/lib/*" kafka.tools.StorageTool format --cluster-id "$id" \
         --config "$dir/$node/server.properties" >/dev/null 2>&1
 done
-"$here/cluster.sh" start "$dir" "${nodes[@]}" >&2
+"$kafka/cluster.sh" start "$dir" "${nodes[@]}" >&2
 
-"$here/../../../tests/kafka/run.sh" load "$(cat "$dir/bootstrap")" load 6 "$seconds" "${ACKS:-all}" >"$dir/load.txt" 2>"$dir/load.err" &
+"$kafka/run.sh" load "$(cat "$dir/bootstrap")" load 6 "$seconds" "${ACKS:-all}" >"$dir/load.txt" 2>"$dir/load.err" &
 load=$!
 sleep $((seconds / 2))
 for node in "${nodes[@]}"; do xfs_io -x -c shutdown "$dir/$node/disk" & done
 wait $(jobs -p | grep -v "^$load$")
-for node in "${nodes[@]}"; do "$here/cluster.sh" kill "$dir" "$node" 2>/dev/null || true; done
+for node in "${nodes[@]}"; do "$kafka/cluster.sh" kill "$dir" "$node" 2>/dev/null || true; done
 for node in "${nodes[@]}"; do
     # The kernel lets go of a dead process's ring, and of the files in it, a moment later.
     for ((try = 0; try < 100; try++)); do umount "$dir/$node/disk" 2>/dev/null && break; sleep 0.1; done
 done
 mount_disks
-"$here/cluster.sh" start "$dir" "${nodes[@]}" >&2
+"$kafka/cluster.sh" start "$dir" "${nodes[@]}" >&2
 code=0
 wait "$load" || code=$?
 grep -h '(loglane)' "$dir"/*/broker.log | grep recovered >&2 || true

@@ -6,9 +6,10 @@
 #         those of one without data, records missing
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+kafka=$here/../../../tests/kafka
 records=$((${1:-4} * 1000000))
 dir=$(mktemp -d)
-trap 'for kind in stock loglane; do "$here/cluster.sh" kill "$dir/$kind" 1 2>/dev/null || true; done; rm -rf "$dir"' EXIT
+trap 'for kind in stock loglane; do "$kafka/cluster.sh" kill "$dir/$kind" 1 2>/dev/null || true; done; rm -rf "$dir"' EXIT
 seconds() { # command...
     local from=${EPOCHREALTIME/./}
     "$@" >&2
@@ -18,23 +19,23 @@ port=$((20000 + RANDOM % 8000))
 for kind in stock loglane; do
     at=$dir/$kind
     # A killed broker's session must end before it may serve again: nine seconds by default, which would hide all else.
-    PORT=$port "$here/cluster.sh" format "$at" 1 log.retention.ms=-1 broker.session.timeout.ms=1000 \
+    PORT=$port "$kafka/cluster.sh" format "$at" 1 log.retention.ms=-1 broker.session.timeout.ms=1000 \
         broker.heartbeat.interval.ms=200 >&2
     export BOOTSTRAP STOCK=
     [ $kind = stock ] && STOCK=1
     BOOTSTRAP=$(cat "$at/bootstrap")
-    empty=$(seconds "$here/cluster.sh" start "$at" 1)
-    "$here/tool.sh" topics --create --topic restart --partitions 8 >&2
-    "$here/tool.sh" producer-perf-test --topic restart --num-records "$records" --record-size 1000 --throughput -1 \
+    empty=$(seconds "$kafka/cluster.sh" start "$at" 1)
+    "$kafka/tool.sh" topics --create --topic restart --partitions 8 >&2
+    "$kafka/tool.sh" producer-perf-test --topic restart --num-records "$records" --record-size 1000 --throughput -1 \
         --command-property acks=1 batch.size=65536 linger.ms=5 2>/dev/null | tail -n 1 >&2
-    "$here/cluster.sh" kill "$at" 1
+    "$kafka/cluster.sh" kill "$at" 1
     : >"$at/1/broker.log"
-    full=$(seconds "$here/cluster.sh" start "$at" 1)
+    full=$(seconds "$kafka/cluster.sh" start "$at" 1)
     ready=$(sed -nE 's/.*(Loaded [0-9]+ logs|recovered [0-9]+ partitions) in ([0-9]+) ?ms.*/\2/p' "$at/1/broker.log" |
         awk '{ ms += $1 } END { print ms }')
-    there=$("$here/tool.sh" get-offsets --topic restart 2>/dev/null | awk -F: '{ n += $3 } END { print n }')
+    there=$("$kafka/tool.sh" get-offsets --topic restart 2>/dev/null | awk -F: '{ n += $3 } END { print n }')
     echo "$kind $ready $full $empty $((records - there))"
-    "$here/cluster.sh" kill "$at" 1
+    "$kafka/cluster.sh" kill "$at" 1
     rm -rf "$at"
     port=$((port + 1))
 done | column -t

@@ -3,10 +3,11 @@
 # Says what it does; skips, by name, what this machine lacks. Exit 1 if anything fails.
 set -uo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-harness=$here/../../../tests/kafka/run.sh
+kafka=$here/../../../tests/kafka
+harness=$kafka/run.sh
 dir=$(mktemp -d)
 failed=0
-trap '"$here/cluster.sh" kill "$dir" 1 2 3 2>/dev/null; rm -rf "$dir"' EXIT
+trap '"$kafka/cluster.sh" kill "$dir" 1 2 3 2>/dev/null; rm -rf "$dir"' EXIT
 
 step() { # name, command...
     local name=$1 from=$EPOCHSECONDS code
@@ -22,7 +23,7 @@ step() { # name, command...
     grep -h '^sent ' "$dir/step.out" | sed 's/^/                /' || true
 }
 
-tool() { "$here/tool.sh" "$@"; }
+tool() { "$kafka/tool.sh" "$@"; }
 
 tools() {
     set -e
@@ -66,9 +67,9 @@ killed_leaders() {
         sleep 10
         leader=$(tool topics --describe --topic killed 2>/dev/null | sed -n 's/.*Partition: 0.*Leader: \([0-9]\).*/\1/p')
         echo "killing $leader"
-        "$here/cluster.sh" kill "$dir" "$leader" || code=1
+        "$kafka/cluster.sh" kill "$dir" "$leader" || code=1
         sleep 5
-        "$here/cluster.sh" start "$dir" "$leader" || code=1
+        "$kafka/cluster.sh" start "$dir" "$leader" || code=1
     done
     wait $load && return $code
 }
@@ -78,8 +79,8 @@ killed_together() {
     "$harness" load "$BOOTSTRAP" together 6 40 &
     local load=$! code=0
     sleep 15
-    "$here/cluster.sh" kill "$dir" 1 2 3 || code=1
-    "$here/cluster.sh" start "$dir" 1 2 3 || code=1
+    "$kafka/cluster.sh" kill "$dir" 1 2 3 || code=1
+    "$kafka/cluster.sh" start "$dir" 1 2 3 || code=1
     wait $load && return $code
 }
 
@@ -111,13 +112,13 @@ leader_alone() {
 # Without the agent on directories that were closed cleanly, and back.
 taken_over() {
     set -e
-    "$here/cluster.sh" stop "$dir" 1 2 3
+    "$kafka/cluster.sh" stop "$dir" 1 2 3
     [ -z "$(find "$dir" -name 'loglane-*')" ]
-    STOCK=1 "$here/cluster.sh" start "$dir" 1 2 3
+    STOCK=1 "$kafka/cluster.sh" start "$dir" 1 2 3
     for node in 1 2 3; do [ "$("$harness" was-recovered "$dir/$node")" = none ]; done
     tool console-consumer --topic killed --from-beginning --max-messages 1000 >/dev/null
-    STOCK=1 "$here/cluster.sh" stop "$dir" 1 2 3
-    "$here/cluster.sh" start "$dir" 1 2 3
+    STOCK=1 "$kafka/cluster.sh" stop "$dir" 1 2 3
+    "$kafka/cluster.sh" start "$dir" 1 2 3
     for node in 1 2 3; do [ "$("$harness" was-recovered "$dir/$node")" = none ]; done
 }
 
@@ -127,21 +128,21 @@ stock_loses() {
     case $? in 1) return 0 ;; 3) return 3 ;; *) echo 'nothing was lost: the cut is none, or the run too short'; return 1 ;; esac
 }
 
-step 'three brokers start' env PORT=$((20000 + RANDOM % 8000)) "$here/cluster.sh" format "$dir" 3
-step 'the agent is woven in' "$here/cluster.sh" start "$dir" 1 2 3
+step 'three brokers start' env PORT=$((20000 + RANDOM % 8000)) "$kafka/cluster.sh" format "$dir" 3
+step 'the agent is woven in' "$kafka/cluster.sh" start "$dir" 1 2 3
 BOOTSTRAP=$(cat "$dir/bootstrap")
 export BOOTSTRAP
 step 'topics, console producer and consumer, consumer-groups, get-offsets, delete-records, dump-log, perf-tests' tools
 step 'sarama and franz-go: groups, offsets, zstd, a tail of a file, transactions' go_clients
 step 'kcat' kcat_client
 step 'Java: acks 0, 1, all, transactions, groups of both protocols, a Streams word count, Connect from file to file' \
-    "$here/tests/run.sh" clients
+    "$kafka/../clients/java/run.sh"
 step 'all batches that a producer may send again are known after a restart' "$here/tests/run.sh" agent
 step 'acks=1 waits for the leader only' leader_alone
 step 'the leader is killed under load, then the next' killed_leaders
 step 'all three are killed at once under load' killed_together
 step 'Kafka without the agent takes the directories over, and the reverse' taken_over
-"$here/cluster.sh" stop "$dir" 1 2 3 >/dev/null 2>&1
+"$kafka/cluster.sh" stop "$dir" 1 2 3 >/dev/null 2>&1
 step 'one of two disks takes no writes any more' "$here/faildisk.sh" 20
 step 'power cut on all three brokers, acks=all' "$here/powercut.sh" 20
 step 'power cut on one broker, acks=1' env BROKERS=1 ACKS=1 "$here/powercut.sh" 20

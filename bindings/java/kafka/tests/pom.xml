@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Tests of the agent that run in a JVM: Kafka's clients against a broker, and Kafka's own test classes. run.sh runs this. -->
+<!-- Tests of the agent that run in a JVM: its own, and Kafka's own test classes. run.sh runs this. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
@@ -25,25 +25,9 @@
       <scope>system</scope>
       <systemPath>${out}/loglane-kafka.jar</systemPath>
     </dependency>
-    <!-- What the tests of clients name. -->
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-clients</artifactId>
-      <version>${kafka.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>kafka-streams</artifactId>
-      <version>${kafka.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>connect-runtime</artifactId>
-      <version>${kafka.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>connect-file</artifactId>
       <version>${kafka.version}</version>
     </dependency>
     <!-- Alone: its parts as jars of their own beside it do not fit together. -->

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Tests that run in a JVM.
-# usage: run.sh clients [CLASS ...]   Kafka's Java clients, Streams and Connect, against the brokers of BOOTSTRAP
-#        run.sh agent                 what the agent changes in Kafka's classes that needs no broker
+# usage: run.sh agent                 what the agent changes in Kafka's classes that needs no broker
 #        run.sh kafka [CLASS ...]     Kafka's own test classes (Maven Central, classifier `test`), first with Kafka as it is, then with
 #                                     the agent and every append durable before it returns; exit 1 if a test passes only without it
 # CLASS_SECONDS=300: a JVM that takes longer is ended.
@@ -37,13 +36,6 @@ launch() { # options of the JVM, --, options of the launcher
     timeout -k 5 "${CLASS_SECONDS:-300}" "$JAVA_HOME/bin/java" -cp "$out/classes:$out/lib/*" -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:+EnableDynamicAgentLoading \
         --enable-native-access=ALL-UNNAMED "${options[@]}" \
         org.junit.platform.console.ConsoleLauncher execute --disable-banner --disable-ansi-colors "$@"
-}
-
-clients() {
-    local classes=("$@") each select=()
-    [ $# -gt 0 ] || classes=(ProducersTest GroupsTest StreamsTest ConnectTest)
-    for each in "${classes[@]}"; do select+=(-c "loglane.kafka.tests.$each"); done
-    launch -Xmx384m "-Dlog4j2.configurationFile=$root/tests/kafka/log4j2-tools.xml" -- --details=tree "${select[@]}"
 }
 
 # One line for each test: what became of it, its class, its name.
@@ -112,8 +104,7 @@ command=${1:-}
 [ $# -gt 0 ] && shift
 command -v mvn >/dev/null || skip 'Maven is needed (Debian: apt install maven)'
 case $command in
-    clients) build; clients "$@" ;;
     agent) build; launch "${agent[@]}" -- --details=tree -c loglane.kafka.tests.SnapshotsTest ;;
     kafka) build; kafka "$@" ;;
-    *) sed -n '2,8s/^# //p' "$0" >&2; exit 2 ;;
+    *) sed -n '2,6s/^# //p' "$0" >&2; exit 2 ;;
 esac

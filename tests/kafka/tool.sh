@@ -6,7 +6,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 skip() { echo "loglane-kafka: $1" >&2; exit 3; }
-root=$(cd "$here/../../.." && pwd)
+root=$(cd "$here/../.." && pwd)
 
 # Name and class; `-` for those that reach no broker, `+` for those that take its address behind their own command.
 tools='
@@ -68,7 +68,7 @@ case $address in
 esac
 
 "$root/tests/kafka/setup.sh"
-. "$here/../jdk.sh"
+. "$root/bindings/java/jdk.sh"
 # Most end before it pays to compile them well.
 jit=(-XX:TieredStopAtLevel=1)
 case $tool in *-perf-test) jit=() ;; esac

@@ -1,5 +1,3 @@
-package loglane.kafka.tests;
-
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.util.ArrayList;

@@ -1,5 +1,3 @@
-package loglane.kafka.tests;
-
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Arrays;

@@ -10,12 +10,12 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 skip() { echo "loglane-kafka: $1" >&2; exit 3; }
-root=$(cd "$here/../../.." && pwd)
+root=$(cd "$here/../.." && pwd)
 harness=$root/tests/kafka
 fail() { printf 'kafka: %s\n' "$*" >&2; exit 2; }
 
 java() { # class, arguments...
-    . "$here/../jdk.sh"
+    . "$root/bindings/java/jdk.sh"
     "$JAVA_HOME/bin/java" -cp "$root/.cache/kafka/lib/*" -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC \
         "-Dlog4j2.configurationFile=$harness/log4j2-tools.xml" "$@"
 }
@@ -129,9 +129,9 @@ reason() { # directory, node
 start() { # directory, nodes...
     local dir=$1 node waits=() failed=0
     shift
-    . "$here/../jdk.sh"
+    . "$root/bindings/java/jdk.sh"
     if [ -z "${STOCK:-}" ]; then
-        "$here/build.sh"
+        "$root/bindings/java/kafka/build.sh"
         local library=${LOGLANE_LIBRARY_PATH:-${CARGO_TARGET_DIR:-$root/target}/release}
         [ -e "$library/libloglane.so" ] || fail "no $library/libloglane.so: cargo build --release -p loglane-ffi"
         KAFKA_OPTS="-javaagent:$root/target/kafka/loglane-kafka.jar -Dloglane.library.path=$library ${KAFKA_OPTS:-}"

@@ -1,5 +1,3 @@
-package loglane.kafka.tests;
-
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
