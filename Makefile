@@ -145,11 +145,11 @@ static: ## the program as one file that needs no library: target/static/loglane 
 image: static ## a container image, without Docker: target/static/loglane-image.tar (docker load -i, podman load -i)
 	@packages/image.sh target/static/loglane $(shell uname -m) $(VERSION) target/static/loglane-image.tar
 
-kafka-agent: ## the agent that has an unmodified Kafka 4.3.1 store through Loglane (Java 22+, Maven)
+kafka-agent: ## deprecated: the agent that has an unmodified Kafka 4.3.1 store through Loglane (Java 22+, Maven)
 	$(CARGO) build --release --quiet -p loglane-ffi
 	@bindings/java/kafka/build.sh
 
-kafka: kafka-agent ## Kafka 4.3.1 on Loglane: one broker on 127.0.0.1:9092, until Ctrl-C (docs/KAFKA.md; PORT=n SET="property=value ...")
+kafka: kafka-agent ## Kafka 4.3.1 on Loglane: one broker on 127.0.0.1:9092, until Ctrl-C (bindings/java/kafka/README.md; PORT=n SET="property=value ...")
 	@tests/kafka/cluster.sh run 1
 
 kafka-cluster: kafka-agent ## the same with three brokers, from port 9092 on

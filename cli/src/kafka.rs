@@ -153,7 +153,7 @@ fn check_not_started(metadata_dir: &Path) -> Result<(), Failure> {
             return Err(Failure::new(
                 format!("the cluster of {} has started already", metadata_dir.display()),
                 "create the topic there, stop its broker, and bring the records in with `loglane import`; \
-                 docs/KAFKA.md has the steps",
+                 docs/OPERATIONS.md has the steps",
             ));
         }
     }
