@@ -30,8 +30,9 @@ list() {
 # Runs go vet and staticcheck in a folder. staticcheck reads whole packages, so its lines about unchecked files are dropped afterwards.
 check_go() { # folder, packages
     local said
-    # The binding finds the header there, if generate.sh has not put a copy beside it.
-    local -x CGO_CFLAGS="-O2 -g -I$PWD/include"
+    # The binding compiles only if it finds the header and a file in the library's place. Nothing is linked here, so that file is empty.
+    install -D /dev/null "target/linters/lib/linux_$(go env GOARCH)/libloglane.a"
+    local -x CGO_CFLAGS="-I$PWD/include -I$PWD/target/linters"
     (cd "$1" && go vet "$2") || return 1
     has staticcheck 'go install honnef.co/go/tools/cmd/staticcheck@latest' || return 0
     said=$(cd "$1" && staticcheck "$2" 2>&1) && return 0
@@ -56,7 +57,7 @@ lint() {
         list '*.py'
         if has ruff 'pip install ruff'; then ruff check --quiet --no-cache --config tests/ruff.toml "${files[@]}" || failed=1; fi
         list '*.py' ':!*/test_*.py'
-        if has mypy 'pip install mypy'; then mypy --strict --no-error-summary --cache-dir target/mypy "${files[@]}" || failed=1; fi
+        if has mypy 'pip install mypy'; then mypy --strict --no-error-summary --cache-dir target/linters/mypy "${files[@]}" || failed=1; fi
         return $failed
         ;;
     go-format)
