@@ -310,6 +310,11 @@ fn circles<'t>(files: &'t [(String, String)], lib: &'t str) -> BTreeSet<&'t str>
         let names = modules(text).into_iter().map(|name| *homes.get(name).unwrap_or(&name));
         known.entry(top).or_default().extend(names.filter(|name| *name != top));
     }
+    in_circles(known)
+}
+
+/// What remains of a graph when all that leads to no circle is taken away.
+fn in_circles<'t>(mut known: BTreeMap<&'t str, BTreeSet<&'t str>>) -> BTreeSet<&'t str> {
     loop {
         let ends: Vec<&str> = known
             .iter()
@@ -346,6 +351,74 @@ fn modules_of_the_broker_know_each_other_one_way() {
     files.push(("net/planted.rs".to_owned(), "use crate::{api::find, Server};".to_owned()));
     let found = circles(&files, &lib);
     assert!(["api", "net", "server"].iter().all(|top| found.contains(top)), "{found:?}");
+}
+
+/// The paths that a `use` names, with its braces multiplied out.
+fn used_paths(tree: &str) -> Vec<String> {
+    let Some((head, list)) = tree.split_once('{') else {
+        return vec![tree.split(" as ").next().unwrap().trim().to_owned()];
+    };
+    let mut depth = 0;
+    let parts = list.trim_end().strip_suffix('}').unwrap().split(|c| {
+        depth += i32::from(c == '{') - i32::from(c == '}');
+        c == ',' && depth == 0
+    });
+    let paths = parts.flat_map(used_paths).filter(|path| !path.is_empty());
+    paths.map(|path| format!("{}{path}", head.trim())).collect()
+}
+
+/// The files below a folder that import each other in a circle. A name that a `mod.rs` only passes on counts for the file that has it.
+fn files_in_circles(files: &[(String, String)], folder: &str) -> BTreeSet<String> {
+    let module =
+        |name: &str| name.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::");
+    let files = files.iter().filter(|(name, _)| name.starts_with(folder));
+    let files: BTreeMap<String, &str> = files.map(|(name, text)| (module(name), &**text)).collect();
+    let (mut passed_on, mut imports) = (BTreeMap::new(), Vec::new());
+    for (from, text) in &files {
+        for statement in text.split(';') {
+            let Some((before, tree)) = statement.rsplit_once("use ") else { continue };
+            let before = before.rsplit('\n').next().unwrap().trim();
+            if !before.is_empty() && !before.starts_with("pub") {
+                continue;
+            }
+            for path in used_paths(tree) {
+                let path = match path.split_once("::") {
+                    Some(("crate", rest)) => rest.to_owned(),
+                    Some(("super", rest)) => {
+                        format!("{}::{rest}", from.rsplit_once("::").unwrap().0)
+                    }
+                    _ => format!("{from}::{path}"),
+                };
+                passed_on
+                    .insert(format!("{from}::{}", path.rsplit("::").next().unwrap()), path.clone());
+                imports.extend(before.is_empty().then_some((from, path)));
+            }
+        }
+    }
+    let mut known: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (from, mut path) in imports {
+        while let Some(home) = passed_on.get(&path).filter(|home| **home != path) {
+            path.clone_from(home);
+        }
+        let has_it = |file: &&String| format!("{path}::").starts_with(&format!("{file}::"));
+        let to = files.keys().rfind(has_it).filter(|to| *to != from);
+        known.entry(from).or_default().extend(to.map(String::as_str));
+    }
+    in_circles(known).into_iter().map(str::to_owned).collect()
+}
+
+#[test]
+fn the_files_of_the_cluster_import_each_other_one_way() {
+    let (mut files, _) = code_of("broker", &[]);
+    assert_eq!(files_in_circles(&files, "cluster/"), BTreeSet::new());
+    // Both modules between pass `Replica` on, and its file uses the directories.
+    let (_, dirs) = files.iter_mut().find(|(name, _)| name == "cluster/dirs.rs").unwrap();
+    dirs.insert_str(0, "use super::{Image, Replica};\n");
+    let found = files_in_circles(&files, "cluster/");
+    assert!(
+        found.contains("cluster::dirs") && found.contains("cluster::replicas::replica"),
+        "{found:?}"
+    );
 }
 
 #[test]

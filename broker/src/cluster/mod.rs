@@ -22,7 +22,7 @@
 //! | `fetchers/` | copies what other brokers lead |
 //! | `entering.rs` | asks the coordinators of transactions whether producers may write here |
 //! | `markers.rs` | asks the leaders of partitions to end transactions |
-//! | `sender.rs` | the threads that send requests to other nodes |
+//! | `sender.rs`, `replication.rs` | the threads that send requests to other nodes, and what they share with the fetchers |
 //! | `throttle.rs` | limits of replication |
 //! | `forward.rs` | requests that only the controller can answer |
 //! | `running.rs`, `end.rs` | the threads, and their end |
@@ -47,6 +47,7 @@ mod node;
 mod placing;
 mod registration;
 mod replicas;
+mod replication;
 mod running;
 mod sender;
 mod stream;
@@ -75,7 +76,7 @@ use crate::runtime;
 use crate::security::Outgoing;
 use crate::threads::Threads;
 use controllers::{ControllerChannel, Controllers};
-use fetchers::{Fetchers, Replication};
+use fetchers::Fetchers;
 use forward::Forwarder;
 use heart::{Beats, Wish};
 use last_run::LastRun;
@@ -84,7 +85,8 @@ use loglane::Engine;
 use loglane::Uuid;
 use loglane_protocol::Request;
 use loglane_protocol::messages::TopicName;
-use running::Running;
+use replication::Replication;
+use running::{LOOK, Running};
 use sender::{InterBrokerSender, Unbatched};
 use std::sync::Arc;
 use std::time::Duration;
@@ -96,9 +98,6 @@ const SERVE_TIME: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 /// Longest time for the controllers to have other brokers lead what this one leads, when it leaves.
 const LEAVE_TIME: Duration = Duration::from_secs(60);
-
-/// What helps if the controllers behave in a way that nobody expects.
-const LOOK: &str = "look at the logs of the controllers, and start this broker again";
 
 /// A registered broker. Its threads end with [`Member::end`].
 pub(crate) struct Member {

@@ -2,9 +2,10 @@
 
 #![forbid(unsafe_code)]
 
+use super::Node;
 use super::connection::NodeApiVersions;
 use super::controllers::{ControllerChannel, Controllers, FromController};
-use super::{LOOK, Node};
+use super::running::LOOK;
 use crate::configs::Membership;
 use crate::endpoint::Endpoint;
 use crate::error::Error;

@@ -3,12 +3,15 @@
 #![forbid(unsafe_code)]
 
 use super::heart::Heart;
-use super::{End, Fault, LOOK};
+use super::{End, Fault};
 use crate::error::Error;
 use crate::runtime::{JoinHandle, Thread};
 use crate::sync::Mutex;
 use crate::threads::Threads;
 use std::sync::{Arc, OnceLock};
+
+/// What helps if the controllers behave in a way that nobody expects.
+pub(super) const LOOK: &str = "look at the logs of the controllers, and start this broker again";
 
 pub(super) struct Running {
     pub(super) heart: Arc<Heart>,

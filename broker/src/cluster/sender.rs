@@ -8,7 +8,7 @@
 use super::End;
 use super::client::{Client, Destination};
 use super::connection::{Address, Connection, api_name};
-use super::fetchers::Replication;
+use super::replication::Replication;
 use crate::runtime::{self, JoinHandle};
 use crate::sync::{Mutex, Receiver, Sender, channel};
 use crate::threads::Threads;

@@ -2,10 +2,10 @@
 
 #![forbid(unsafe_code)]
 
-use super::Replication;
 use super::copying::{self, Copied};
 use crate::cluster::client::Backoff;
 use crate::cluster::replicas::{FetchMode, Replica};
+use crate::cluster::replication::Replication;
 use crate::cluster::sender::{Broker, BrokerClient};
 use crate::collections::HashMap;
 use crate::runtime;

@@ -19,10 +19,8 @@ mod fetcher;
 #[cfg(test)]
 mod tests;
 
-use super::connection::ClientSecurity;
 use super::replicas::Replica;
-use super::throttle::Throttle;
-use super::{End, Node, Published};
+use super::replication::Replication;
 use crate::collections::HashMap;
 use crate::runtime::JoinHandle;
 use crate::sync::Mutex;
@@ -32,19 +30,6 @@ use loglane::Uuid;
 use loglane_protocol::messages::BrokerId;
 
 use std::sync::Arc;
-
-/// What the threads need that ask other brokers.
-pub(crate) struct Replication {
-    pub(crate) node: Arc<Node>,
-    /// Of this registration. Leaders do not add a replica to the ISR whose broker has an older one.
-    pub(crate) broker_epoch: i64,
-    pub(crate) image: Arc<Published>,
-    /// The listener by which brokers reach each other, and how.
-    pub(crate) listener: String,
-    pub(crate) security: ClientSecurity,
-    pub(crate) throttle: Throttle,
-    pub(crate) end: End,
-}
 
 pub(crate) struct Fetchers {
     replication: Arc<Replication>,

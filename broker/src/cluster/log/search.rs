@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{PATIENCE, Said, Trouble, said};
+use super::response::{PATIENCE, Said, Trouble, said};
 use crate::cluster::client::Backoff;
 use crate::cluster::connection::{Address, Connection};
 use crate::cluster::controllers::Controllers;

@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
+use super::response::{BYTES_MAX, Trouble, hand_on};
 use super::tail::Position;
-use super::{BYTES_MAX, Trouble, hand_on};
 use crate::cluster::{Follower, Node};
 use bytes::{Buf, BytesMut};
 use loglane::CLUSTER_METADATA_TOPIC;

@@ -3,7 +3,6 @@
 #![forbid(unsafe_code)]
 
 use super::leading::{Answered, Wanted};
-use super::replica::Replica;
 use crate::cluster::image::Published;
 use crate::collections::HashMap;
 use crate::sync::Mutex;
@@ -32,7 +31,10 @@ pub(super) struct Neighbours {
 }
 
 /// What leaders want, by the ids of their topics and their numbers.
-type Wishes = BTreeMap<(Uuid, i32), (Arc<Replica>, Wanted)>;
+type Wishes = BTreeMap<(Uuid, i32), (Wanted, Outcome)>;
+
+/// Gets what the controller has answered. After an error the leader has to ask again.
+type Outcome = Box<dyn FnOnce(&Wanted, Result<Answered, Code>) + Send>;
 
 /// A controller refuses to write more than 10,000 records for one request.
 const PARTITIONS_MAX: usize = 2_000;
@@ -45,13 +47,20 @@ impl Neighbours {
     }
 }
 
-pub(super) fn ask(neighbours: &Arc<Neighbours>, replica: &Arc<Replica>, wanted: Wanted) {
+pub(super) fn ask(
+    neighbours: &Arc<Neighbours>,
+    partition: (Uuid, i32),
+    wanted: Wanted,
+    outcome: Outcome,
+) {
     let mut next = neighbours.next.lock();
     let is_under_way = next.is_some();
-    let wish = next.get_or_insert_default().entry((replica.topic_id, replica.number));
-    let (known, before) = wish.or_insert_with(|| (Arc::clone(replica), wanted.clone()));
-    if before.partition_epoch <= wanted.partition_epoch {
-        (*known, *before) = (Arc::clone(replica), wanted);
+    let wishes = next.get_or_insert_default();
+    if wishes
+        .get(&partition)
+        .is_none_or(|(known, _)| known.partition_epoch <= wanted.partition_epoch)
+    {
+        wishes.insert(partition, (wanted, outcome));
     }
     drop(next);
     if !is_under_way {
@@ -82,8 +91,8 @@ fn send(neighbours: Arc<Neighbours>) {
                 .map(move |one| ((topic.topic_id, one.partition_index), one))
         });
         let mut all: HashMap<_, _> = all.collect();
-        for (place, (replica, wanted)) in wishes {
-            tell(&replica, &wanted, all.remove(&place).ok_or(otherwise).and_then(answer));
+        for (place, (wanted, outcome)) in wishes {
+            outcome(&wanted, all.remove(&place).ok_or(otherwise).and_then(answer));
         }
         send(later);
     };
@@ -92,7 +101,7 @@ fn send(neighbours: Arc<Neighbours>) {
 
 fn request((broker_id, broker_epoch): (BrokerId, i64), wishes: &Wishes) -> AlterPartitionRequest {
     let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
-    for ((topic, number), (_, wanted)) in wishes {
+    for ((topic, number), (wanted, _)) in wishes {
         let in_sync = wanted
             .in_sync
             .iter()
@@ -107,23 +116,6 @@ fn request((broker_id, broker_epoch): (BrokerId, i64), wishes: &Wishes) -> Alter
     let topics =
         topics.into_iter().map(|(topic_id, partitions)| TopicData { topic_id, partitions });
     AlterPartitionRequest { broker_id, broker_epoch, topics: topics.collect() }
-}
-
-fn tell(replica: &Arc<Replica>, wanted: &Wanted, answer: Result<Answered, Code>) {
-    let partition = replica.log.name();
-    match &answer {
-        Ok(Answered::Done { in_sync, .. }) => {
-            let in_sync: Vec<i32> = in_sync.iter().map(|id| id.0).collect();
-            tracing::info!(%partition, ?in_sync, "replicas that are in sync");
-        }
-        Ok(Answered::Refused | Answered::Superseded) => {
-            tracing::debug!(%partition, ?wanted, "the controller has not changed who is in sync");
-        }
-        Err(code) => {
-            tracing::warn!(%partition, ?code, "the controller is asked again who is in sync");
-        }
-    }
-    replica.answered(wanted, answer.ok());
 }
 
 /// What a response says of a partition. An error means that the controller has to be asked again.

@@ -11,7 +11,7 @@
 //! | file | what |
 //! |---|---|
 //! | `replica.rs` | one replica, and its locks |
-//! | `opening.rs` | how requests get a replica whose log is not open |
+//! | `hosted.rs`, `opening.rs` | how requests get a replica, and how they wait while its log is opened |
 //! | `leading.rs` | what a leader knows of the other replicas |
 //! | `waiting.rs` | requests that wait for them |
 //! | `admission.rs` | producers of transactions that their coordinator has let in |
@@ -28,6 +28,7 @@ mod asking;
 #[cfg(test)]
 mod faults;
 mod health;
+mod hosted;
 mod leading;
 mod logs;
 mod opening;
@@ -45,27 +46,20 @@ pub(crate) use asking::Ask;
 pub(crate) use health::{AtDamage, FetchMode, LogEnd};
 pub(crate) use replica::Replica;
 
-use super::fetchers::Fetchers;
 use super::image::Topic;
-use super::placing::{Assign, Placing};
 use super::throttle::Throttle;
-use super::{Dir, End, Fault, Image, LastRun, Node, Published};
+use super::{Dir, Node, Published};
 use crate::collections::HashMap;
 use crate::configs::Defaults;
 use crate::pool::Pool;
-use crate::runtime;
 use crate::sync::RwLock;
 use asking::Neighbours;
 use loglane::{Engine, Uuid};
 use loglane_protocol::messages::BrokerId;
 use opening::Openings;
-use roles::Roles;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-
-/// Replicas are looked at this often when nothing happens.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// The replicas of a topic that are in use, by the numbers of their partitions.
 type Slots = Vec<Option<Arc<Replica>>>;
@@ -157,44 +151,6 @@ impl Replicas {
     /// Whether this broker leads all partitions for good, so that no other one ever takes over or has to be fenced.
     pub(crate) fn are_sole(&self) -> bool {
         self.is_sole
-    }
-
-    /// Gives replicas their roles until the member ends. The image has to be whole: what it does not have is not part of the cluster.
-    /// `applied` gets each image when the replicas have the roles that it gives them.
-    ///
-    /// # Errors
-    /// If a disk fails. The controllers elect other leaders only when this broker has stopped.
-    pub(crate) fn run(
-        &self,
-        fetchers: &Fetchers,
-        (ask, assign): (Ask, Assign),
-        last_run: LastRun,
-        end: &End,
-        mut applied: impl FnMut(&Arc<Image>),
-    ) -> Result<(), Fault> {
-        // There is one thread that does this.
-        let _ = self.neighbours.controller.set(ask);
-        let placing = Placing::new(self.me(), assign);
-        let (mut roles, mut seen) = (Roles::new(self, fetchers, placing, last_run), -1);
-        while !end.is_set() {
-            let pause = if roles.has_recovered() { Duration::ZERO } else { LOOK_EVERY };
-            let image = self.neighbours.image.wait_beyond(seen, pause);
-            if image.end_offset > seen || roles.is_due() {
-                seen = image.end_offset;
-                roles.apply(&image)?;
-                self.version.fetch_add(1, Ordering::Release);
-                applied(&image);
-            }
-            let now = runtime::now();
-            for replica in self.all() {
-                replica.look(now);
-            }
-            roles.watch(&image)?;
-            if !roles.has_recovered() {
-                self.has_applied.store(true, Ordering::Release);
-            }
-        }
-        Ok(())
     }
 
     /// This broker, with the epoch of its registration.

@@ -349,13 +349,33 @@ impl Replica {
         self.tell(news);
     }
 
-    /// The controller has answered. With `None` it has to be asked again.
-    pub(super) fn answered(self: &Arc<Replica>, to: &Wanted, answer: Option<Answered>) {
+    /// Asks the controller for another ISR.
+    pub(super) fn propose(self: &Arc<Replica>, wanted: Wanted) {
+        let this = Arc::clone(self);
+        let outcome = Box::new(move |to: &Wanted, answer| this.answered(to, answer));
+        ask(&self.neighbours, (self.topic_id, self.number), wanted, outcome);
+    }
+
+    /// The controller has answered. After an error it has to be asked again.
+    fn answered(self: &Arc<Replica>, to: &Wanted, answer: Result<Answered, Code>) {
+        let partition = self.log.name();
+        match &answer {
+            Ok(Answered::Done { in_sync, .. }) => {
+                let in_sync: Vec<i32> = in_sync.iter().map(|id| id.0).collect();
+                tracing::info!(%partition, ?in_sync, "replicas that are in sync");
+            }
+            Ok(Answered::Refused | Answered::Superseded) => {
+                tracing::debug!(%partition, wanted = ?to, "the controller has not changed who is in sync");
+            }
+            Err(code) => {
+                tracing::warn!(%partition, ?code, "the controller is asked again who is in sync");
+            }
+        }
         let mut state = self.state();
         let State { role: Role::Leading(leading), asks_again, .. } = &mut *state else { return };
         match answer {
-            Some(answer) => leading.answered(to, answer),
-            None => *asks_again = true,
+            Ok(answer) => leading.answered(to, answer),
+            Err(_) => *asks_again = true,
         }
         let mut news = News::default();
         self.settle(&mut state, &mut news);
@@ -393,7 +413,7 @@ impl Replica {
             then(with);
         }
         if let Some(wanted) = news.wanted {
-            ask(&self.neighbours, self, wanted);
+            self.propose(wanted);
         }
     }
 

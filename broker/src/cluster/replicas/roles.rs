@@ -7,20 +7,66 @@ use super::leading::Assignment;
 use super::logs::Logs;
 use super::standing::{Leader, Standing};
 use super::watch::{Key, Unserved, Watch};
-use super::{Replica, Replicas};
+use super::{Ask, Replica, Replicas};
 use crate::cluster::fetchers::Fetchers;
 use crate::cluster::image::{Partition, Topic};
-use crate::cluster::placing::Placing;
-use crate::cluster::{Dir, Fault, Image, LastRun};
+use crate::cluster::placing::{Assign, Placing};
+use crate::cluster::{Dir, End, Fault, Image, LastRun};
 use crate::collections::{HashMap, HashSet};
 use crate::configs::{Defaults, bring_in_line, min_in_sync};
+use crate::runtime;
 use loglane::{Error, Uuid};
 use loglane_protocol::messages::BrokerId;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 const TIERED: &str = "remote.storage.enable";
 
-pub(super) struct Roles<'a> {
+/// Replicas are looked at this often when nothing happens.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+impl Replicas {
+    /// Gives replicas their roles until the member ends. The image has to be whole: what it does not have is not part of the cluster.
+    /// `applied` gets each image when the replicas have the roles that it gives them.
+    ///
+    /// # Errors
+    /// If a disk fails. The controllers elect other leaders only when this broker has stopped.
+    pub(crate) fn run(
+        &self,
+        fetchers: &Fetchers,
+        (ask, assign): (Ask, Assign),
+        last_run: LastRun,
+        end: &End,
+        mut applied: impl FnMut(&Arc<Image>),
+    ) -> Result<(), Fault> {
+        // There is one thread that does this.
+        let _ = self.neighbours.controller.set(ask);
+        let placing = Placing::new(self.me(), assign);
+        let (mut roles, mut seen) = (Roles::new(self, fetchers, placing, last_run), -1);
+        while !end.is_set() {
+            let pause = if roles.has_recovered() { Duration::ZERO } else { LOOK_EVERY };
+            let image = self.neighbours.image.wait_beyond(seen, pause);
+            if image.end_offset > seen || roles.is_due() {
+                seen = image.end_offset;
+                roles.apply(&image)?;
+                self.version.fetch_add(1, Ordering::Release);
+                applied(&image);
+            }
+            let now = runtime::now();
+            for replica in self.all() {
+                replica.look(now);
+            }
+            roles.watch(&image)?;
+            if !roles.has_recovered() {
+                self.has_applied.store(true, Ordering::Release);
+            }
+        }
+        Ok(())
+    }
+}
+
+struct Roles<'a> {
     replicas: &'a Replicas,
     fetchers: &'a Fetchers,
     logs: Logs<'a>,
@@ -40,7 +86,7 @@ pub(super) struct Roles<'a> {
 }
 
 impl<'a> Roles<'a> {
-    pub(super) fn new(
+    fn new(
         replicas: &'a Replicas,
         fetchers: &'a Fetchers,
         placing: Placing,
@@ -62,16 +108,16 @@ impl<'a> Roles<'a> {
     }
 
     /// Whether something is to be done without new metadata.
-    pub(super) fn is_due(&self) -> bool {
+    fn is_due(&self) -> bool {
         !self.failed.is_empty() || self.has_recovered()
     }
 
     /// Whether a replica may lead now, and does not yet.
-    pub(super) fn has_recovered(&self) -> bool {
+    fn has_recovered(&self) -> bool {
         !self.due.is_empty()
     }
 
-    pub(super) fn apply(&mut self, image: &Arc<Image>) -> Result<(), Fault> {
+    fn apply(&mut self, image: &Arc<Image>) -> Result<(), Fault> {
         let before = self.before.replace(Arc::clone(image));
         let me = self.replicas.me().0;
         match &before {
@@ -109,7 +155,7 @@ impl<'a> Roles<'a> {
     ///
     /// # Errors
     /// If a disk has failed. The controllers elect other leaders when this broker has stopped.
-    pub(super) fn watch(&mut self, image: &Image) -> Result<(), Fault> {
+    fn watch(&mut self, image: &Image) -> Result<(), Fault> {
         for dir in &self.replicas.dirs {
             for name in dir.poll_damage()? {
                 let topic = image.topics.by_name(name.topic());

@@ -7,6 +7,7 @@ use super::leading::Assignment;
 use super::waiting::Then;
 use super::*;
 use crate::cluster::Dir;
+use crate::runtime;
 use loglane::format::{BatchBuilder, Codec, stamp};
 use loglane::{AppendOptions, Config, Durability, HighWatermark, LeaderEpoch, Offset};
 use loglane_protocol::ResponseError as Code;

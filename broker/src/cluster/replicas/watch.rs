@@ -2,7 +2,6 @@
 
 #![forbid(unsafe_code)]
 
-use super::asking::ask;
 use super::health::{LogEnd, Recovery};
 use super::leading::Wanted;
 use super::standing::{Leader, Standing};
@@ -163,7 +162,7 @@ impl Told {
                     self.asked = Some(runtime::now());
                     let (epoch, partition_epoch) = (now.leader_epoch, now.partition_epoch);
                     let in_sync = vec![replica.neighbours.me, (id, -1)];
-                    ask(&replica.neighbours, replica, Wanted { epoch, partition_epoch, in_sync });
+                    replica.propose(Wanted { epoch, partition_epoch, in_sync });
                 }
                 Some(State::HandingOver(id.0))
             }
