@@ -149,7 +149,7 @@ const ARROWS: [(&str, &[&str]); 12] = [
 ];
 
 /// The same for the broker.
-const ARROWS_OF_BROKER: [(&str, &[&str]); 10] = [
+const ARROWS_OF_BROKER: [(&str, &[&str]); 11] = [
     // Sockets have a handler, which knows the rest.
     (
         "broker/src/net/",
@@ -175,7 +175,14 @@ const ARROWS_OF_BROKER: [(&str, &[&str]); 10] = [
         "broker/src/cluster/",
         &["api", "broker", "context", "coordinator", "groups", "monitor", "server", "transactions"],
     ),
-    ("broker/src/topics/", &["api", "broker", "context", "coordinator", "groups", "net"]),
+    (
+        "broker/src/topics.rs",
+        &["api", "broker", "context", "controller", "coordinator", "groups", "net"],
+    ),
+    (
+        "broker/src/controller/",
+        &["api", "broker", "context", "coordinator", "groups", "transactions"],
+    ),
     ("broker/src/coordinator/", &["api", "broker", "groups", "monitor", "net", "transactions"]),
     ("broker/src/groups/", &["api", "broker", "monitor", "server", "transactions"]),
     ("broker/src/transactions/", &["api", "broker", "monitor", "net", "server"]),
@@ -351,6 +358,54 @@ fn modules_of_the_broker_know_each_other_one_way() {
     files.push(("net/planted.rs".to_owned(), "use crate::{api::find, Server};".to_owned()));
     let found = circles(&files, &lib);
     assert!(["api", "net", "server"].iter().all(|top| found.contains(top)), "{found:?}");
+}
+
+/// The APIs that have more than one handler, and the files of `api/` that ask which kind of broker they are in.
+fn second_brokers(files: &[(String, String)]) -> Vec<String> {
+    const KINDS: [&str; 6] = [
+        "::ClusterBroker",
+        ".membership",
+        "are_sole",
+        "LocalController",
+        "RemoteController",
+        "cluster::Member",
+    ];
+    let (mut found, mut handled) = (Vec::new(), BTreeSet::new());
+    for (name, text) in files {
+        let code: String = text.split_whitespace().collect();
+        // A handler is listed as `…::<Request>(ApiKey::Name` or `refused!(Name`.
+        for after in code.split(">(ApiKey::").skip(1).chain(code.split("refused!(").skip(1)) {
+            let api: String = after.chars().take_while(char::is_ascii_alphanumeric).collect();
+            if api.starts_with(char::is_uppercase) && !handled.insert(api.clone()) {
+                found.push(format!("{name}: {api} has a second handler"));
+            }
+        }
+        let field = ["broker.member", "context.member", "on.member"];
+        let has_field = field.iter().flat_map(|field| code.split(field).skip(1));
+        let asks = KINDS.iter().any(|kind| code.contains(kind))
+            || has_field.into_iter().any(|after| !after.starts_with(['_', 's']));
+        if name.starts_with("api/") && asks {
+            found.push(format!("{name}: asks which kind of broker this is"));
+        }
+    }
+    assert!(handled.len() > 60, "the handlers were not found: {handled:?}");
+    found
+}
+
+#[test]
+fn a_single_broker_and_a_member_have_the_same_handlers() {
+    let (files, _) = code_of("broker", &[]);
+    assert_eq!(second_brokers(&files), Vec::<String>::new());
+    for (planted, expected) in [
+        ("Api::new::<FetchRequest>(\n    ApiKey::Fetch, other)", "Fetch has a second handler"),
+        ("if broker\n    .member.is_some() {}", "which kind"),
+        ("broker.options.membership.iter()", "which kind"),
+        ("broker.replicas.are_sole()", "which kind"),
+    ] {
+        let planted = [("api/planted.rs".to_owned(), planted.to_owned())];
+        let found = second_brokers(&[&files[..], &planted].concat());
+        assert!(matches!(&*found, [one] if one.contains(expected)), "{expected}: {found:?}");
+    }
 }
 
 /// The paths that a `use` names, with its braces multiplied out.
