@@ -206,7 +206,7 @@ impl Server {
         }
         if let Some(member) = &server.broker.member {
             let broker = Arc::clone(&server.broker);
-            member.serve(move |deleted| broker.follow_cluster(deleted))?;
+            member.serve(&server.broker.timers, move |deleted| broker.follow_cluster(deleted))?;
         }
         shared.quotas.open();
         Ok(server)

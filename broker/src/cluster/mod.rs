@@ -70,6 +70,7 @@ pub(crate) use sender::{BrokerClient, Lane, QueuedRequest};
 use crate::Options;
 use crate::endpoint::Endpoint;
 use crate::error::Error;
+use crate::jobs::Jobs;
 use crate::metadata::Policies;
 use crate::pool::Pool;
 use crate::runtime;
@@ -225,8 +226,10 @@ impl Member {
     /// `changed` runs after each change of the metadata, and gets the topics that were deleted.
     pub(crate) fn serve(
         &self,
+        timers: &Arc<Jobs>,
         changed: impl Fn(&[TopicName]) + Send + 'static,
     ) -> Result<(), Error> {
+        self.replicas.keep_deadlines(timers);
         self.give_roles(changed)?;
         let Running { heart, end, .. } = &self.running;
         while !self.replicas.has_applied_once() && !end.pause(LOOK_EVERY) {}

@@ -51,7 +51,9 @@ use super::throttle::Throttle;
 use super::{Dir, Node, Published};
 use crate::collections::HashMap;
 use crate::configs::Defaults;
+use crate::jobs::Jobs;
 use crate::pool::Pool;
+use crate::runtime;
 use crate::sync::RwLock;
 use asking::Neighbours;
 use loglane::{Engine, Uuid};
@@ -60,6 +62,9 @@ use opening::Openings;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+
+/// Deadlines are checked this often.
+const TICK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The replicas of a topic that are in use, by the numbers of their partitions.
 type Slots = Vec<Option<Arc<Replica>>>;
@@ -151,6 +156,23 @@ impl Replicas {
     /// Whether this broker leads all partitions for good, so that no other one ever takes over or has to be fenced.
     pub(crate) fn are_sole(&self) -> bool {
         self.is_sole
+    }
+
+    /// From now on requests time out, and followers that lag leave the ISR. This runs on `timers`, since the thread that gives replicas their
+    /// roles may wait for the disk for minutes.
+    pub(super) fn keep_deadlines(self: &Arc<Replicas>, timers: &Arc<Jobs>) {
+        let (this, later) = (Arc::downgrade(self), Arc::downgrade(timers));
+        timers.run_in(TICK_INTERVAL, move || {
+            if let Some((this, timers)) = this.upgrade().zip(later.upgrade()) {
+                this.tick();
+                this.keep_deadlines(&timers);
+            }
+        });
+    }
+
+    fn tick(&self) {
+        let now = runtime::now();
+        self.all().iter().for_each(|replica| replica.look(now));
     }
 
     /// This broker, with the epoch of its registration.

@@ -14,7 +14,6 @@ use crate::cluster::placing::{Assign, Placing};
 use crate::cluster::{Dir, End, Fault, Image, LastRun};
 use crate::collections::{HashMap, HashSet};
 use crate::configs::{Defaults, bring_in_line, min_in_sync};
-use crate::runtime;
 use loglane::{Error, Uuid};
 use loglane_protocol::messages::BrokerId;
 use std::sync::Arc;
@@ -23,7 +22,7 @@ use std::time::Duration;
 
 const TIERED: &str = "remote.storage.enable";
 
-/// Replicas are looked at this often when nothing happens.
+/// Replicas are checked for faults this often when the metadata does not change.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 impl Replicas {
@@ -52,10 +51,8 @@ impl Replicas {
                 roles.apply(&image)?;
                 self.version.fetch_add(1, Ordering::Release);
                 applied(&image);
-            }
-            let now = runtime::now();
-            for replica in self.all() {
-                replica.look(now);
+                // Nobody is to wait for a follower whose broker has been fenced.
+                self.tick();
             }
             roles.watch(&image)?;
             if !roles.has_recovered() {

@@ -7,7 +7,6 @@ use super::leading::Assignment;
 use super::waiting::Then;
 use super::*;
 use crate::cluster::Dir;
-use crate::runtime;
 use loglane::format::{BatchBuilder, Codec, stamp};
 use loglane::{AppendOptions, Config, Durability, HighWatermark, LeaderEpoch, Offset};
 use loglane_protocol::ResponseError as Code;
@@ -205,4 +204,22 @@ fn a_batch_that_waits_for_a_coordinator_is_refused_when_another_broker_leads() {
     // The answer comes too late.
     cluster.replica.guards.entered(&entrant, number.unwrap(), Ok(()));
     assert!(told.try_recv().is_err());
+}
+
+#[test]
+fn deadlines_pass_without_the_thread_that_gives_roles() {
+    let cluster = cluster();
+    let replica = &cluster.replica;
+    let threads = crate::threads::Threads::new(|why| unreachable!("{why}"));
+    let (disk, timers) = (Arc::new(Pool::new(&threads)), Jobs::new(&threads, "timers").unwrap());
+    let replicas = Arc::new(Replicas::empty(Vec::new(), (ME, 10), &Arc::default(), &disk));
+    insert(&mut replicas.all.write(), Arc::clone(replica));
+    replica.lead(assignment(3, 1, &[ME, OTHER])).unwrap();
+    let (tell, told) = channel();
+    let then = move |result| tell.send(result).unwrap();
+    replica.when_committed(LeaderEpoch(3), 1, Some(runtime::now()), then);
+    assert!(told.try_recv().is_err());
+    let timers = Arc::new(timers);
+    replicas.keep_deadlines(&timers);
+    assert_eq!(told.recv_timeout(Duration::from_secs(60)), Ok(Err(Code::RequestTimedOut)));
 }
