@@ -338,10 +338,6 @@ fn open_engine(
     config.scrub_bytes_per_s = options.scrub_bytes_per_s();
     // Consumers see what is committed.
     config.partition.high_watermark = HighWatermark::SetByHost;
-    if options.membership.is_some() {
-        // Event loops serve replicas, and cannot wait until one is open again.
-        config.partition_idle_ms = 0;
-    }
     // The threads that poll serve clients.
     let engine = engine_options(config, &options.topic_defaults)?.chores_thread(true);
     let engine = engine.cluster_member(options.membership.is_some());

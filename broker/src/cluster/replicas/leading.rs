@@ -126,6 +126,11 @@ impl Leading {
         self.now.epoch
     }
 
+    /// The offset at which the epoch began.
+    pub(super) fn start(&self) -> i64 {
+        self.start
+    }
+
     pub(super) fn committed(&self) -> i64 {
         self.committed
     }

@@ -223,3 +223,21 @@ fn deadlines_pass_without_the_thread_that_gives_roles() {
     replicas.keep_deadlines(&timers);
     assert_eq!(told.recv_timeout(Duration::from_secs(60)), Ok(Err(Code::RequestTimedOut)));
 }
+
+#[test]
+fn a_leader_whose_log_was_parked_knows_the_epochs_without_records() {
+    let cluster = cluster();
+    let replica = &cluster.replica;
+    replica.lead(assignment(3, 1, &[ME, OTHER])).unwrap();
+    let _told = cluster.produce();
+    replica.lead(assignment(5, 2, &[ME, OTHER])).unwrap();
+    let ends = || [3, 4, 5, 6].map(|epoch| replica.end_of_epoch(epoch));
+    let expected = [Some((3, 1)), Some((3, 1)), Some((5, 1)), None];
+    assert_eq!(ends(), expected);
+    while !replica.log.is_parked() {
+        replica.dir.engine.park_idle(Duration::ZERO).unwrap();
+    }
+    replica.log.open_log().unwrap();
+    assert_eq!(ends(), expected);
+    assert_eq!(replica.epoch_start(), Some((5, 1)));
+}
