@@ -5,10 +5,10 @@
 use super::Api;
 use super::Responder;
 use crate::broker::Broker;
+use crate::cluster::Marking;
 use crate::gather::Gather;
-use crate::internal::OFFSETS;
 use crate::security::{Access, Operation};
-use crate::topics::{Topic, TopicKey};
+use crate::transactions::{MarkerOrigin, write_marker};
 use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::write_txn_markers_request::WritableTxnMarker;
@@ -61,47 +61,26 @@ fn write_markers(
     request: WriteTxnMarkersRequest,
     answer: Responder,
 ) {
-    let mut all = Vec::new();
-    for marker in &request.markers {
-        let stored = as_stored(marker, broker.now_ms());
-        for topic in &marker.topics {
-            let found = allowed.and_then(|()| broker.topics.find(TopicKey::Name(&topic.name)));
-            all.extend(
-                topic.partition_indexes.iter().map(|number| (stored, found.clone(), *number)),
-            );
-        }
+    if allowed.is_err() {
+        return answer.send(&respond(request, || allowed));
     }
-    let gather = Gather::new(all.len(), move |results: Vec<Result<(), Code>>| {
-        let mut results = results.into_iter();
+    let markers = request.markers.iter().map(|marker| {
+        let partitions = marker.topics.iter().flat_map(|topic| {
+            topic.partition_indexes.iter().map(|number| (topic.name.clone(), *number))
+        });
+        (as_stored(marker, broker.now_ms()), partitions.collect())
+    });
+    let markers: Vec<_> = markers.collect();
+    let gather = Gather::new(markers.len(), move |results: Vec<Vec<Result<(), Code>>>| {
+        let mut results = results.into_iter().flatten();
         answer.send(&respond(request, || results.next().unwrap_or(Err(Code::UnknownServerError))));
     });
-    for (place, (marker, topic, number)) in all.into_iter().enumerate() {
+    for (index, (marker, partitions)) in markers.into_iter().enumerate() {
         let gather = Arc::clone(&gather);
-        match topic {
-            Ok(topic) => mark(broker, marker, &topic, number, move |done| gather.set(place, done)),
-            Err(code) => gather.set(place, Err(code)),
-        }
+        let marking =
+            Marking { marker, partitions, then: Box::new(move |all| gather.set(index, all)) };
+        write_marker(broker, &broker.groups, marking, MarkerOrigin::Request);
     }
-}
-
-fn mark(
-    broker: &Broker,
-    marker: TransactionMarker,
-    topic: &Arc<Topic>,
-    number: i32,
-    done: impl FnOnce(Result<(), Code>) + Send + 'static,
-) {
-    let groups = (topic.name.as_str() == OFFSETS).then(|| Arc::clone(&broker.groups));
-    broker.with_leader(topic, number, move |leader| match leader {
-        Ok(leader) => leader.append_marker(&marker, move |end| {
-            if let Some(groups) = groups.filter(|_| end.is_ok()) {
-                let is_committed = marker.outcome == TransactionOutcome::Commit;
-                groups.transaction_ended(number, marker.producer_id, is_committed);
-            }
-            done(end.map(drop).map_err(|why| why.code()));
-        }),
-        Err(code) => done(Err(code)),
-    });
 }
 
 /// A marker as logs have it.

@@ -7,15 +7,14 @@
 #![forbid(unsafe_code)]
 
 use super::log::{ShardContext, TransactionPartition};
+use super::marker_writer::{MarkerOrigin, write_marker};
 use super::transaction::{Producer, Transaction, TransactionState};
-use crate::cluster::{Marking, Member};
+use crate::cluster::Marking;
 use crate::context::Context;
 use crate::coordinator::WriteOutcome;
 use crate::gather::Gather;
-use crate::internal::OFFSETS;
-use crate::leader::Uncommitted;
 use crate::sync::Mutex;
-use loglane::{Error, ProducerFault, TransactionMarker, TransactionOutcome};
+use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::{BrokerId, TopicName};
 use std::collections::BTreeMap;
@@ -36,6 +35,7 @@ struct PendingCompletion {
     log: Arc<TransactionPartition>,
     id: String,
     decided: Transaction,
+    coordinator_epoch: i32,
     reply: Mutex<Option<Reply>>,
     /// How often something could not be written.
     failures: AtomicU32,
@@ -45,7 +45,6 @@ struct PendingCompletion {
 struct MarkerTarget {
     topic: String,
     partition: i32,
-    coordinator_epoch: i32,
     /// Waits for all partitions of the transaction. This one has the place `index` there.
     all: Arc<Gather<()>>,
     index: usize,
@@ -63,9 +62,9 @@ pub(super) fn decide(shard: &mut ShardContext<'_>, id: &str, decided: Transactio
     let (pending, now) =
         (PendingCompletion::new(shard, id, decided.clone(), Some(reply)), shard.now());
     let waiting = Arc::clone(&pending);
-    let settle = move |shard: &mut ShardContext<'_>, outcome| {
+    let settle = move |_: &mut ShardContext<'_>, outcome| {
         if outcome != WriteOutcome::RolledBack {
-            pending.write_markers(shard.epoch());
+            pending.write_markers();
         }
     };
     shard.write(id, decided, now, settle, move |_, written| {
@@ -77,7 +76,7 @@ pub(super) fn decide(shard: &mut ShardContext<'_>, id: &str, decided: Transactio
 
 /// Writes the markers for a decision that is stored already. No client waits for it.
 pub(super) fn finish(shard: &ShardContext<'_>, id: &str, decided: Transaction) {
-    PendingCompletion::new(shard, id, decided, None).write_markers(shard.epoch());
+    PendingCompletion::new(shard, id, decided, None).write_markers();
 }
 
 impl PendingCompletion {
@@ -92,13 +91,13 @@ impl PendingCompletion {
             log: Arc::clone(shard.partition),
             id: id.to_owned(),
             decided,
-
+            coordinator_epoch: shard.epoch(),
             reply: Mutex::new(reply),
             failures: AtomicU32::new(0),
         })
     }
 
-    fn write_markers(self: &Arc<Self>, coordinator_epoch: i32) {
+    fn write_markers(self: &Arc<Self>) {
         let partitions = self.decided.partitions.iter();
         let partitions = partitions
             .flat_map(|(topic, all)| all.iter().map(move |partition| (topic, *partition)));
@@ -110,30 +109,23 @@ impl PendingCompletion {
         let targets = partitions.enumerate().map(|(index, (topic, partition))| MarkerTarget {
             topic: topic.clone(),
             partition,
-            coordinator_epoch,
             all: Arc::clone(&all),
             index,
         });
         self.mark(targets.collect());
     }
 
-    /// Has the marker written to partitions.
+    /// Has the leaders of partitions write the marker.
     fn mark(self: &Arc<Self>, targets: Vec<MarkerTarget>) {
-        match &self.context.member {
+        if !self.log.is_here() {
             // The next coordinator finds the decision in the log.
-            _ if !self.log.is_here() => self.answer(),
-            Some(member) => self.send(member, targets),
-            None => targets.into_iter().for_each(|target| self.append(target)),
+            return self.answer();
         }
-    }
-
-    /// Sends the marker to the brokers of a cluster that lead the partitions.
-    fn send(self: &Arc<Self>, member: &Member, targets: Vec<MarkerTarget>) {
-        let image = member.image();
+        let image = self.context.image();
         let mut by_leader: BTreeMap<Option<BrokerId>, Vec<MarkerTarget>> = BTreeMap::new();
         for target in targets {
             let topic = image.topics.by_name(&target.topic);
-            match topic.filter(|topic| topic.partitions.contains_key(&target.partition)) {
+            match topic.filter(|topic| topic.has(target.partition)) {
                 Some(topic) => by_leader
                     .entry(image.leader_of(topic, target.partition))
                     .or_default()
@@ -143,7 +135,7 @@ impl PendingCompletion {
             }
         }
         for (leader, targets) in by_leader {
-            let Some((leader, first)) = leader.zip(targets.first()) else {
+            let Some(leader) = leader else {
                 self.retry_markers(targets);
                 continue;
             };
@@ -151,9 +143,19 @@ impl PendingCompletion {
                 .iter()
                 .map(|target| (TopicName(target.topic.clone().into()), target.partition));
             let (marker, partitions, this) =
-                (self.marker(first), partitions.collect(), Arc::clone(self));
+                (self.marker(), partitions.collect(), Arc::clone(self));
             let then = Box::new(move |answers| this.sent(targets, answers));
-            member.sender.send(leader, Marking { marker, partitions, then });
+            let marking = Marking { marker, partitions, then };
+            match &self.context.member {
+                Some(member) => member.sender.send(leader, marking),
+                // A single broker has no connection to itself.
+                None => write_marker(
+                    &self.context,
+                    &self.log.with,
+                    marking,
+                    MarkerOrigin::SoleCoordinator,
+                ),
+            }
         }
     }
 
@@ -180,69 +182,17 @@ impl PendingCompletion {
         }
     }
 
-    /// Writes the marker to a partition of a single broker.
-    fn append(self: &Arc<Self>, target: MarkerTarget) {
-        let Some(topic) = self.context.topics.by_name(&target.topic) else {
-            // The topic was deleted, and the records with it.
-            return target.done();
-        };
-        let this = Arc::clone(self);
-        self.context.with_leader(&topic, target.partition, move |leader| match leader {
-            Ok(leader) => leader.append_marker(&this.marker(&target), move |end| {
-                this.appended(target, end.map(drop))
-            }),
-            Err(Code::UnknownTopicOrPartition) => target.done(),
-            Err(_) => this.retry_markers(vec![target]),
-        });
-    }
-
-    fn marker(&self, target: &MarkerTarget) -> TransactionMarker {
+    fn marker(&self) -> TransactionMarker {
         TransactionMarker {
             producer_id: self.decided.producer_id,
             producer_epoch: self.decided.epoch,
-            coordinator_epoch: target.coordinator_epoch,
+            coordinator_epoch: self.coordinator_epoch,
             outcome: match self.decided.state {
                 TransactionState::PrepareCommit => TransactionOutcome::Commit,
                 _ => TransactionOutcome::Abort,
             },
             transaction_version: self.decided.version,
             timestamp: self.context.now_ms(),
-        }
-    }
-
-    fn appended(self: &Arc<Self>, mut target: MarkerTarget, marked: Result<(), Uncommitted>) {
-        match marked {
-            Ok(()) => {
-                if target.topic == OFFSETS {
-                    let is_committed = self.decided.state == TransactionState::PrepareCommit;
-                    let producer_id = self.decided.producer_id;
-                    self.log.with.transaction_ended(target.partition, producer_id, is_committed);
-                }
-                target.done();
-            }
-            // An Apache Kafka had the directory before, and has used a later epoch.
-            Err(Uncommitted::Log(Error::Producer {
-                fault: ProducerFault::CoordinatorEpoch { current, .. },
-                ..
-            })) if current > target.coordinator_epoch => {
-                target.coordinator_epoch = current;
-                self.append(target);
-            }
-            // A newer producer has written there. It may do so only after this transaction has ended.
-            Err(Uncommitted::Log(Error::Producer { fault, .. })) => {
-                tracing::warn!(id = self.id, topic = target.topic, partition = target.partition, %fault, "skipping a transaction marker: its producer is fenced");
-                target.done();
-            }
-            Err(error) => {
-                tracing::warn!(
-                    id = self.id,
-                    topic = target.topic,
-                    partition = target.partition,
-                    ?error,
-                    "cannot write a transaction marker; retrying"
-                );
-                self.retry_markers(vec![target]);
-            }
         }
     }
 

@@ -15,18 +15,20 @@
 //! | `record.rs` | Kafka's records of it |
 //! | `log.rs` | a partition of `__transaction_state`, and the ids that it has |
 //! | `verification.rs` | leaders ask whether a producer may write to their partitions |
-//! | `markers.rs` | from a decision to the last marker |
+//! | `markers.rs`, `marker_writer.rs` | from a decision to the last marker, and how a leader writes one |
 //! | `expiration.rs` | timeouts, and ids that nobody uses any more |
 
 #![forbid(unsafe_code)]
 
 mod expiration;
 mod log;
+mod marker_writer;
 mod markers;
 mod record;
 mod transaction;
 mod verification;
 
+pub(crate) use marker_writer::{MarkerOrigin, write_marker};
 pub(crate) use transaction::{EPOCH_FOR_EACH, Partitions, Producer, Transaction, TransactionState};
 pub(crate) use verification::Admitted;
 
