@@ -312,3 +312,52 @@ fn only_the_first_batch_of_a_response_may_be_larger_than_the_client_asked_for() 
     assert_eq!(count(2_500, 1_000), (1, 1));
     assert_eq!(count(1 << 20, 500), (1, 0), "the limit of a partition holds too");
 }
+
+#[test]
+fn a_leader_epoch_that_a_client_names_is_checked() {
+    let dir = tempfile::tempdir().unwrap();
+    // A leader of Apache Kafka has written to the directory in epoch 3.
+    let engine = loglane::Engine::open(loglane::Config::new(dir.path())).unwrap();
+    let leader_epoch = Some(loglane::LeaderEpoch(3));
+    let options = loglane::AppendOptions { leader_epoch, ..loglane::AppendOptions::durable() };
+    engine.create_topic("t", 1).unwrap()[0].append_records(["a"], options).unwrap();
+    engine.close().unwrap();
+    let server = start(dir.path());
+    let mut client = Client::new(&server);
+    let (fenced, unknown) = (74, 75);
+    for (epoch, code) in [(-1, 0), (2, fenced), (3, 0), (4, unknown)] {
+        let mut request = fetch("t", Uuid::nil(), 11, &[(0, 0)]);
+        request.topics[0].partitions[0].current_leader_epoch = epoch;
+        let fetched = client.call(&request, 11).responses[0].partitions[0].error_code;
+        let partition = ListOffsetsPartition::default().with_current_leader_epoch(epoch);
+        let topic = ListOffsetsTopic::default().with_name(TopicName(text("t")));
+        let topic = topic.with_partitions(vec![partition.with_timestamp(-1)]);
+        let listed = client.call(&ListOffsetsRequest::default().with_topics(vec![topic]), 7);
+        assert_eq!(
+            [fetched, listed.topics[0].partitions[0].error_code],
+            [code; 2],
+            "epoch {epoch}"
+        );
+    }
+}
+
+#[test]
+fn topics_from_a_kafka_without_topic_ids_keep_their_own_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = loglane::Engine::open(loglane::Config::new(dir.path())).unwrap();
+    for name in ["a", "b"] {
+        let durable = loglane::AppendOptions::durable();
+        engine.create_topic(name, 1).unwrap()[0].append_records([name], durable).unwrap();
+    }
+    engine.close().unwrap();
+    for file in ["a-0/partition.metadata", "b-0/partition.metadata", "loglane-settings"] {
+        std::fs::remove_file(dir.path().join(file)).unwrap();
+    }
+    let server = start(dir.path());
+    let mut client = Client::new(&server);
+    for name in ["a", "b"] {
+        assert!(id_of(&mut client, name).is_nil());
+        let response = client.call(&fetch(name, Uuid::nil(), 11, &[(0, 0)]), 11);
+        assert_eq!(values(&response), [(0, vec![name.to_owned()])]);
+    }
+}

@@ -296,3 +296,33 @@ fn a_follower_that_lags_leaves_the_isr_and_returns_when_it_has_caught_up() {
         cluster.isr() == [BROKER, OTHER]
     });
 }
+
+#[test]
+fn a_follower_with_a_fetch_session_is_served_the_partitions_that_it_does_not_name() {
+    let mut cluster = Cluster::start();
+    let [mut producer, mut follower] = [(); 2].map(|()| cluster.client());
+    let id = follower.call(&cluster.follower_fetch(0, -1).with_session_epoch(0), FETCH).session_id;
+    assert_ne!(id, 0);
+    let mut epoch = 0;
+    let mut next = |request: FetchRequest| {
+        epoch += 1;
+        let response = follower.call(&request.with_session_id(id).with_session_epoch(epoch), FETCH);
+        assert_eq!(response.error_code, 0);
+        response.responses.into_iter().flat_map(|topic| topic.partitions).next()
+    };
+    let unchanged = cluster.follower_fetch(0, -1).with_topics(Vec::new());
+    assert!(next(unchanged.clone()).is_none(), "nothing is new");
+    producer.send(&acks_all("first", LONG_MS), PRODUCE);
+    assert!(has(&next(unchanged.clone().with_max_wait_ms(LONG_MS)).unwrap(), "first"));
+    next(cluster.follower_fetch(1, 1));
+    assert_eq!(produced(&producer.receive::<ProduceRequest>(PRODUCE)), (0, 0));
+    let diverged = next(cluster.follower_fetch(5, 1)).unwrap();
+    assert_eq!(diverged.diverging_epoch.end_offset, 1);
+    assert_eq!(
+        next(unchanged.clone()).unwrap().diverging_epoch.end_offset,
+        1,
+        "until it has truncated"
+    );
+    cluster.elect(BROKER);
+    assert_eq!(next(unchanged).unwrap().error_code, Code::FencedLeaderEpoch.code());
+}

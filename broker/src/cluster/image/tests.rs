@@ -257,3 +257,22 @@ fn a_record_that_is_not_known_stops_the_broker() {
         assert!(error.0.contains("does not know"), "{}", error.0);
     }
 }
+
+#[test]
+fn the_version_of_topics_rises_with_their_sizes_and_not_with_elections() {
+    let mut log = Log::new();
+    let mut version_after = |record: MetadataRecord| {
+        log.add([record]).unwrap();
+        log.image().topics.version
+    };
+    let (made, grown) = (version_after(topic("t", 7)), version_after(partition(7, 0, &[1, 2])));
+    assert!(made < grown);
+    assert_eq!(version_after(change(7, 0).with_leader(BrokerId(2)).into()), grown);
+    // This snapshot has as many records as the log had.
+    let before = log.image();
+    log.follower.begin_snapshot();
+    log.follower.records(&[topic("u", 8), partition(8, 0, &[1])].map(written), 0, 1).unwrap();
+    log.follower.end_snapshot(9, 1).unwrap();
+    log.follower.publish();
+    assert_eq!(before.topics.deleted_in(&log.image().topics), [TopicName("t".into())]);
+}
