@@ -2,7 +2,6 @@
 
 #![forbid(unsafe_code)]
 
-use crate::transactions::EPOCH_FOR_EACH;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -12,7 +11,7 @@ use loglane_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 /// What this broker does as new clusters of Kafka 4 do, by Kafka's names, and the level of each.
 pub(super) const FEATURES: [(&str, i16); 4] = [
     // Transactions of which each has an epoch of its own (KIP-890).
-    ("transaction.version", EPOCH_FOR_EACH),
+    ("transaction.version", 2),
     // Groups of the consumer protocol (KIP-848). Clients do not use it without this.
     ("group.version", 1),
     // Groups of Kafka Streams (KIP-1071).
