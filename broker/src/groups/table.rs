@@ -167,9 +167,7 @@ impl Group {
     fn is_unused(&self) -> bool {
         match &self.members {
             Members::Classic(group) => group.is_unused(),
-            Members::Consumer(group) => group.is_empty(),
-            Members::Streams(group) => group.is_empty(),
-            Members::Share(group) => group.is_empty(),
+            _ => self.is_empty(),
         }
     }
 
@@ -259,43 +257,40 @@ impl Table {
                 self.forget(&group);
                 Some(())
             }
-            (Some(Key::Consumer { group, record }), Some(value)) => {
-                let known = self.groups.entry(group).or_default();
-                known.is_stored = false;
-                if known.consumer().is_none() {
-                    known.begin_anew(Members::Consumer(Box::default()));
-                }
-                known.consumer().and_then(|group| group.replay(record, Some(value)))
+            (Some(Key::Consumer { group, record }), value) => {
+                let group = self.group_for(group, value, Group::consumer, Members::Consumer);
+                group.map_or(Some(()), |group| group.replay(record, value))
             }
-            (Some(Key::Consumer { group, record }), None) => {
-                let known = self.groups.get_mut(&group).and_then(Group::consumer);
-                known.map_or(Some(()), |group| group.replay(record, None))
-            }
-            (Some(Key::Streams { group, record }), Some(value)) => {
-                let known = self.groups.entry(group).or_default();
-                known.is_stored = false;
-                if known.streams().is_none() {
-                    known.begin_anew(Members::Streams(Box::default()));
-                }
-                known.streams().and_then(|group| group.replay(record, Some(value)))
-            }
-            (Some(Key::Streams { group, record }), None) => {
-                let known = self.groups.get_mut(&group).and_then(Group::streams);
-                known.map_or(Some(()), |group| group.replay(record, None))
+            (Some(Key::Streams { group, record }), value) => {
+                let group = self.group_for(group, value, Group::streams, Members::Streams);
+                group.map_or(Some(()), |group| group.replay(record, value))
             }
             (Some(Key::Share { group, record }), value) => {
-                if value.is_some() && self.groups.get_mut(&group).and_then(Group::share).is_none() {
-                    self.groups
-                        .entry(group.clone())
-                        .or_default()
-                        .begin_anew(Members::Share(Box::default()));
-                }
-                let known = self.groups.get_mut(&group).and_then(Group::share);
-                known.map_or(Some(()), |group| group.replay(record, value))
+                let group = self.group_for(group, value, Group::share, Members::Share);
+                group.map_or(Some(()), |group| group.replay(record, value))
             }
             (Some(Key::Other), _) => Some(()),
             (None, _) => None,
         }
+    }
+
+    /// The group of a record. A value gives the group the record's protocol, and a tombstone of another protocol is for no group.
+    fn group_for<G: Default>(
+        &mut self,
+        id: StrBytes,
+        value: Option<&[u8]>,
+        get: fn(&mut Group) -> Option<&mut G>,
+        wrap: fn(Box<G>) -> Members,
+    ) -> Option<&mut G> {
+        if value.is_none() {
+            return self.groups.get_mut(&id).and_then(get);
+        }
+        let known = self.groups.entry(id).or_default();
+        known.is_stored = false;
+        if get(known).is_none() {
+            known.begin_anew(wrap(Box::default()));
+        }
+        get(known)
     }
 
     /// An offset is on disk. A group that has only offsets comes to be by them.

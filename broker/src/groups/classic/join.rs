@@ -4,13 +4,14 @@
 
 use super::rebalance::fail_waiting;
 use super::{ClassicGroup, Code, GroupState, Limits, Member, Now, Outcome, StrBytes, Ticket};
+use crate::groups::own;
 use bytes::Bytes;
 use loglane_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
 /// How long a new member waits at most: nobody sees if its client is gone.
 const NEW_MEMBER_MS: i64 = 5 * 60 * 1000;
 /// From this version on a new member first learns its id and then joins with it.
-const ID_IS_REQUIRED: i16 = 4;
+pub(in crate::groups) const ID_IS_REQUIRED: i16 = 4;
 /// From this version on a leader can be told to skip the assignment.
 const CAN_SKIP_ASSIGNMENT: i16 = 9;
 
@@ -134,7 +135,7 @@ impl ClassicGroup {
             if request.group_instance_id.is_some() {
                 return Err(Code::UnknownServerError);
             }
-            self.add(joining, owned(id), now, limits, outcome);
+            self.add(joining, own(id), now, limits, outcome);
             return Ok(());
         }
         self.check_member(id, request.group_instance_id.as_ref())?;
@@ -175,9 +176,9 @@ impl ClassicGroup {
     ) {
         let request = joining.request;
         let mut member = Member {
-            instance: request.group_instance_id.as_ref().map(owned),
-            client_id: owned(&joining.client_id),
-            client_host: owned(&joining.client_host),
+            instance: request.group_instance_id.as_ref().map(own),
+            client_id: own(&joining.client_id),
+            client_host: own(&joining.client_host),
             is_new: true,
             due_ms: now.steady_ms + NEW_MEMBER_MS,
             ..Member::default()
@@ -185,7 +186,7 @@ impl ClassicGroup {
         member.update(joining, outcome);
         self.pending_members.remove(&id);
         if self.members.is_empty() {
-            self.protocol_type = Some(owned(&request.protocol_type));
+            self.protocol_type = Some(own(&request.protocol_type));
         }
         self.leader.get_or_insert_with(|| id.clone());
         self.members.insert(id, member);
@@ -250,7 +251,7 @@ impl Member {
         let protocols = request.protocols.iter();
         // Copies: the bytes of a request are its connection's, and a member stays.
         let protocols = protocols
-            .map(|protocol| (owned(&protocol.name), Bytes::copy_from_slice(&protocol.metadata)));
+            .map(|protocol| (own(&protocol.name), Bytes::copy_from_slice(&protocol.metadata)));
         self.protocols = protocols.collect();
         self.session_timeout_ms = request.session_timeout_ms;
         // The first version has one timeout for both.
@@ -267,8 +268,4 @@ fn refusal(id: StrBytes, code: Code) -> JoinGroupResponse {
         .with_member_id(id)
         .with_protocol_name(None)
         .with_error_code(code.code())
-}
-
-fn owned(text: &StrBytes) -> StrBytes {
-    StrBytes::from_string(text.as_str().to_owned())
 }

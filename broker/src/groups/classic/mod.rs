@@ -18,7 +18,7 @@ mod migration;
 mod rebalance;
 mod requests;
 
-pub(super) use join::JoinContext;
+pub(super) use join::{ID_IS_REQUIRED, JoinContext};
 pub(super) use member::Member;
 pub(crate) use requests::Committer;
 

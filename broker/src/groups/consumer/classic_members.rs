@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::super::classic::JoinContext;
+use super::super::classic::{ID_IS_REQUIRED, JoinContext};
 use super::member::{Assignment, ClassicMember, Member, MemberMetadata};
 use super::{Changes, Code, ConsumerGroup, GroupContext};
 use crate::groups::modern::{MemberState, holds, pairs, without_epochs};
@@ -16,8 +16,6 @@ use loglane_protocol::messages::{
 };
 use loglane_protocol::{Message, StrBytes};
 
-/// From this version on a new member first learns its id and then joins with it.
-const ID_IS_REQUIRED: i16 = 4;
 const CONSUMER: StrBytes = StrBytes::from_static_str("consumer");
 
 impl ConsumerGroup {

@@ -8,6 +8,7 @@ use crate::groups::Code;
 use crate::groups::consumer::{
     Changes, ConsumerGroup, GroupContext, Heartbeat, Matches, Refusal, matching,
 };
+use crate::groups::modern::LEAVES;
 use crate::groups::own;
 use crate::groups::recorded::{Conversion, to_log};
 use crate::groups::table::Members;
@@ -19,9 +20,6 @@ use loglane_protocol::StrBytes;
 use loglane_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use loglane_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;
-
-/// A member sends these epochs when it leaves: for good, or for a while.
-const LEAVES: [i32; 2] = [-1, -2];
 
 /// The sender of a heartbeat.
 pub(crate) struct Sender {
@@ -35,9 +33,13 @@ pub(in crate::groups) fn topic_in(topics: &Topics) -> impl Fn(&str) -> Option<(U
     move |name| topics.by_name(name).map(|topic| (topic.id, topic.count()))
 }
 
+pub(super) fn not_stored(code: Code) -> Refusal {
+    Refusal::new(code, "the group could not be stored")
+}
+
 fn missing(id: &StrBytes) -> Refusal {
     let message = format!("there is no consumer group {}", id.as_str());
-    Refusal { code: Code::GroupIdNotFound, message }
+    Refusal::new(Code::GroupIdNotFound, message)
 }
 
 /// Calls `task` with what a group of the consumer protocol needs to know of the broker.
@@ -90,10 +92,7 @@ impl ShardContext<'_> {
             }
         };
         self.store_conversion(&id, conversion, to_log(&id, &changes), move |stored| {
-            done(stored.map(|()| response).map_err(|code| {
-                let message = "the group could not be stored".to_owned();
-                Refusal { code, message }
-            }));
+            done(stored.map(|()| response).map_err(not_stored));
         });
         self.match_again(&id, access);
         if is_leaving && self.has_consumers(&id) {

@@ -43,7 +43,7 @@ impl ShardContext<'_> {
         if group.consumer().is_some() {
             return Ok(None);
         }
-        let refused = |why: &str| Refusal { code: Code::GroupIdNotFound, message: why.to_owned() };
+        let refused = |why: &str| Refusal::new(Code::GroupIdNotFound, why);
         let refusal = || {
             refused(
                 "the group has members that are no consumers, or that use an assignor of their own",

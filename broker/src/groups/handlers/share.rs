@@ -91,10 +91,10 @@ impl ShareGroupHandle {
 }
 
 fn must_be_empty(group: &ShareGroup) -> Result<(), Refusal> {
-    group.is_empty().then_some(()).ok_or_else(|| Refusal {
-        code: Code::NonEmptyGroup,
-        message: "The group is not empty.".to_owned(),
-    })
+    group
+        .is_empty()
+        .then_some(())
+        .ok_or_else(|| Refusal::new(Code::NonEmptyGroup, "The group is not empty."))
 }
 
 impl ShardContext<'_> {
@@ -108,9 +108,8 @@ impl ShardContext<'_> {
 
     /// Tools print these messages, so they are Kafka's.
     fn share(&mut self, id: &StrBytes) -> Result<&mut ShareGroup, Refusal> {
-        let missing = |why: &str| Refusal {
-            code: Code::GroupIdNotFound,
-            message: format!("Group {} {why}.", id.as_str()),
+        let missing = |why: &str| {
+            Refusal::new(Code::GroupIdNotFound, format!("Group {} {why}.", id.as_str()))
         };
         self.group(id)
             .ok_or_else(|| missing("not found"))?

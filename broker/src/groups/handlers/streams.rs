@@ -3,10 +3,11 @@
 #![forbid(unsafe_code)]
 
 use super::ShardContext;
-use super::consumer::topic_in;
+use super::consumer::{not_stored, topic_in};
 use crate::context::Context;
 use crate::groups::Code;
 use crate::groups::consumer::Refusal;
+use crate::groups::modern::LEAVES;
 use crate::groups::own;
 use crate::groups::recorded::{Conversion, to_log};
 use crate::groups::streams::{GroupContext, Heartbeat, HeartbeatResult, StreamsGroup};
@@ -16,12 +17,9 @@ use loglane_protocol::messages::create_topics_request::CreatableTopic;
 use loglane_protocol::messages::streams_group_describe_response::DescribedGroup;
 use loglane_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-/// A member sends these epochs when it leaves: for good, or for a while.
-const LEAVES: [i32; 2] = [-1, -2];
-
 fn missing(id: &StrBytes) -> Refusal {
     let message = format!("there is no streams group {}", id.as_str());
-    Refusal { code: Code::GroupIdNotFound, message }
+    Refusal::new(Code::GroupIdNotFound, message)
 }
 
 /// Calls `task` with what such a group needs to know of the broker.
@@ -70,10 +68,7 @@ impl ShardContext<'_> {
             Err(refusal) => return done(Err(refusal)),
         };
         self.store_conversion(&id, conversion, to_log(&id, &changes), move |stored| {
-            done(stored.map(|()| (response, missing)).map_err(|code| {
-                let message = "the group could not be stored".to_owned();
-                Refusal { code, message }
-            }));
+            done(stored.map(|()| (response, missing)).map_err(not_stored));
         });
     }
 
@@ -91,7 +86,7 @@ impl ShardContext<'_> {
         }
         if self.group(id).is_some_and(|group| !group.is_classic() || !group.is_empty()) {
             let message = format!("group {} is no streams group", id.as_str());
-            return Err(Refusal { code: Code::GroupIdNotFound, message });
+            return Err(Refusal::new(Code::GroupIdNotFound, message));
         }
         let mut streams = Box::<StreamsGroup>::default();
         let result =

@@ -26,6 +26,9 @@ pub(super) const JOIN: i32 = 0;
 /// The member epoch of a static member that has left and may come back.
 pub(super) const STATIC_LEAVE: i32 = -2;
 
+/// The member epochs of a request to leave: for good, or for a while.
+pub(super) const LEAVES: [i32; 2] = [-1, STATIC_LEAVE];
+
 /// The metadata of a member, which stands for its protocol.
 pub(super) trait Protocol: Default + Debug + Sized {
     /// What the assigned partitions are of.

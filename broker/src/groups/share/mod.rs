@@ -185,9 +185,7 @@ impl ShareGroup {
 
     fn check(&self, id: &StrBytes, epoch: i32, context: &GroupContext<'_>) -> Result<(), Refusal> {
         let (code, message) = match self.members.get(id) {
-            None if epoch != 0 => {
-                (Code::UnknownMemberId, format!("the group has no member {}", id.as_str()))
-            }
+            None if epoch != 0 => return Err(super::modern::unknown(id)),
             None if self.members.len() >= context.members_max => (
                 Code::GroupMaxSizeReached,
                 format!(

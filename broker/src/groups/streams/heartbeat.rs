@@ -113,8 +113,8 @@ impl StreamsGroup {
     ) -> Result<Option<StreamsGroupTopologyValue>, Refusal> {
         let Some(sent) = sent else { return Ok(None) };
         let sent = stored(sent).ok_or_else(|| {
-            let message = "the topology cannot be stored".to_owned();
-            Refusal { code: Code::StreamsInvalidTopology, message }
+            let message = "the topology cannot be stored";
+            Refusal::new(Code::StreamsInvalidTopology, message)
         })?;
         match &self.topology {
             None => Ok(Some(sent)),
@@ -122,7 +122,7 @@ impl StreamsGroup {
             Some(_) => {
                 let message = "the group has another topology, which cannot be changed: delete the \
                                group, or give the application another id";
-                Err(Refusal { code: Code::InvalidRequest, message: message.to_owned() })
+                Err(Refusal::new(Code::InvalidRequest, message))
             }
         }
     }
@@ -138,8 +138,8 @@ impl StreamsGroup {
             Some(_) if new.is_none() && is_known => Ok(None),
             Some(topology) => Plan::new(topology, context.topic).map(Some),
             None => {
-                let message = "the group has no topology: the member has to join again".to_owned();
-                Err(Refusal { code: Code::FencedMemberEpoch, message })
+                let message = "the group has no topology: the member has to join again";
+                Err(Refusal::new(Code::FencedMemberEpoch, message))
             }
         }
     }
@@ -329,7 +329,7 @@ fn owned(request: &StreamsGroupHeartbeatRequest) -> Result<Option<Tasks>, Refusa
     };
     if lists.into_iter().any(|list| count(list) > PARTITIONS_MAX) {
         let message = format!("no topology has more than {PARTITIONS_MAX} tasks");
-        return Err(Refusal { code: Code::InvalidRequest, message });
+        return Err(Refusal::new(Code::InvalidRequest, message));
     }
     Ok(Some(from_lists(lists, |_, subtopology| {
         (subtopology.subtopology_id.clone(), subtopology.partitions.clone())
@@ -361,7 +361,7 @@ fn check_tasks(plan: Option<&Plan>, owned: Option<&Tasks>) -> Result<(), Refusal
             .is_none_or(|known| !(0..known.tasks).contains(&partition))
         {
             let message = format!("the topology has no task {subtopology}_{partition}");
-            return Err(Refusal { code: Code::InvalidRequest, message });
+            return Err(Refusal::new(Code::InvalidRequest, message));
         }
     }
     Ok(())

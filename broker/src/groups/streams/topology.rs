@@ -78,7 +78,7 @@ impl Plan {
                 Ok(Plan { hash, not_ready: Some(not_ready), ..Plan::default() })
             }
             Err(Fault::Invalid(message)) => {
-                Err(Refusal { code: Code::StreamsInvalidTopology, message })
+                Err(Refusal::new(Code::StreamsInvalidTopology, message))
             }
         }
     }
