@@ -3,11 +3,11 @@
 
 #![forbid(unsafe_code)]
 
-mod absent;
 mod acls;
 mod admin;
 mod configs;
 mod consumer_groups;
+mod dedup;
 mod delete_records;
 mod describe_cluster;
 mod describe_producers;
@@ -24,11 +24,11 @@ mod operations;
 mod produce;
 mod protocols;
 mod quotas;
-mod repeats;
 mod sasl;
 mod shares;
 mod streams_groups;
 mod transactions;
+mod unsupported;
 mod users;
 mod versions;
 mod write_txn_markers;
@@ -43,9 +43,9 @@ use crate::shares::Session;
 use crate::sync::Mutex;
 use bytes::{Buf, Bytes};
 
+use dedup::Asking;
 use loglane_protocol::messages::{ApiKey, RequestHeader};
 use loglane_protocol::{Message, StrBytes, VersionRange};
-use repeats::Asking;
 use std::sync::Arc;
 
 /// Who sends requests on a connection.
@@ -151,7 +151,7 @@ impl Api {
 
 /// Every API that is served, by the file that serves it.
 const APIS: &[&[Api]] = &[
-    absent::APIS,
+    unsupported::APIS,
     acls::APIS,
     admin::APIS,
     configs::APIS,

@@ -58,7 +58,7 @@ struct Batch {
 }
 
 /// A request whose appends are under way.
-struct UnderWay {
+struct PendingProduce {
     /// Appends without a result, and one for the request itself until all are submitted.
     left: AtomicUsize,
     responses: Mutex<Vec<TopicProduceResponse>>,
@@ -80,7 +80,7 @@ fn handle(
 ) {
     let acks_are_known = acks_are_known(&request);
     let version = answer.version();
-    let under_way = UnderWay::new(&request, throttle_ms, answer);
+    let pending_produce = PendingProduce::new(&request, throttle_ms, answer);
     let id = request.transactional_id.as_ref();
     let id = id.filter(|id| access.transactional_id(Operation::Write, id).is_ok());
     let mut of_transaction = Vec::new();
@@ -106,7 +106,7 @@ fn handle(
                     None => {
                         append_when_open(
                             broker,
-                            &under_way,
+                            &pending_produce,
                             place,
                             topic,
                             data,
@@ -118,100 +118,110 @@ fn handle(
                 },
                 Err(code) => Err(**code),
             };
-            append_or_defer(broker, &under_way, place, data, replica, &mut of_transaction);
+            append_or_defer(broker, &pending_produce, place, data, replica, &mut of_transaction);
         }
     }
     if !of_transaction.is_empty() {
-        transactional::append_all(broker, &under_way, version, id, of_transaction);
+        transactional::append_all(broker, &pending_produce, version, id, of_transaction);
     }
-    under_way.one_less();
+    pending_produce.one_less();
 }
 
 /// How a producer numbers its batches.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Counting {
+enum SequenceMode {
     /// From one transaction to the next.
-    GoesOn,
+    Continues,
     /// From 0 in each transaction.
-    BeginsAnew,
+    RestartsPerTransaction,
 }
 
 /// Appends to a partition that is not open yet. Others of the request do not wait for it.
 fn append_when_open(
     broker: &Arc<Broker>,
-    under_way: &Arc<UnderWay>,
+    pending_produce: &Arc<PendingProduce>,
     place: (usize, usize),
     topic: &Arc<Topic>,
     data: PartitionProduceData,
     version: i16,
     id: Option<TransactionalId>,
 ) {
-    under_way.left.fetch_add(1, Ordering::Relaxed);
-    let (on, under_way) = (Arc::clone(broker), Arc::clone(under_way));
+    pending_produce.left.fetch_add(1, Ordering::Relaxed);
+    let (on, pending_produce) = (Arc::clone(broker), Arc::clone(pending_produce));
     broker.replicas.with_open(topic, data.index, move |replica| {
         let mut of_transaction = Vec::new();
-        append_or_defer(&on, &under_way, place, data, replica, &mut of_transaction);
+        append_or_defer(&on, &pending_produce, place, data, replica, &mut of_transaction);
         if !of_transaction.is_empty() {
-            transactional::append_all(&on, &under_way, version, id.as_ref(), of_transaction);
+            transactional::append_all(&on, &pending_produce, version, id.as_ref(), of_transaction);
         }
-        under_way.one_less();
+        pending_produce.one_less();
     });
 }
 
 /// Appends a batch if this broker leads its partition. A batch of a transaction is put into `of_transaction` instead.
 fn append_or_defer(
     broker: &Broker,
-    under_way: &Arc<UnderWay>,
+    pending_produce: &Arc<PendingProduce>,
     place: (usize, usize),
     data: PartitionProduceData,
     replica: Result<Arc<Replica>, Code>,
     of_transaction: &mut Vec<Batch>,
 ) {
-    match replica.and_then(|replica| Leader::for_append(replica, under_way.until.is_some())) {
+    match replica.and_then(|replica| Leader::for_append(replica, pending_produce.until.is_some())) {
         Ok(leader) if transactional::is_transactional(&data) => {
             of_transaction.push(Batch { place, data, leader });
         }
-        Ok(leader) => append(broker, under_way, Batch { place, data, leader }, Counting::GoesOn),
-        Err(code) => under_way.set(place, |response| response.error_code = code.code()),
+        Ok(leader) => {
+            append(broker, pending_produce, Batch { place, data, leader }, SequenceMode::Continues)
+        }
+        Err(code) => pending_produce.set(place, |response| response.error_code = code.code()),
     }
 }
 
 /// Starts an append, and puts its result into the response.
-fn append(broker: &Broker, under_way: &Arc<UnderWay>, batch: Batch, counting: Counting) {
+fn append(
+    broker: &Broker,
+    pending_produce: &Arc<PendingProduce>,
+    batch: Batch,
+    sequence_mode: SequenceMode,
+) {
     let Batch { place, data, leader } = batch;
     let records = data.records.unwrap_or_default();
     let batch = match checked(records.clone()) {
         Ok(batch) => batch,
         Err((code, message)) => {
-            under_way.set(place, |response| refuse(response, code, message));
+            pending_produce.set(place, |response| refuse(response, code, message));
             return;
         }
     };
-    let started = match counting {
-        Counting::GoesOn => leader.log().start_append(batch, leader.options()),
-        Counting::BeginsAnew => leader.log().start_append_in_transaction(batch, leader.options()),
+    let started = match sequence_mode {
+        SequenceMode::Continues => leader.log().start_append(batch, leader.options()),
+        SequenceMode::RestartsPerTransaction => {
+            leader.log().start_append_in_transaction(batch, leader.options())
+        }
     };
     match started {
         Ok(pending) => {
             drop(records);
-            under_way.left.fetch_add(1, Ordering::Relaxed);
-            let under_way = Arc::clone(under_way);
-            pending.on_ready(move |appended| on_disk(under_way, place, &leader, appended));
+            pending_produce.left.fetch_add(1, Ordering::Relaxed);
+            let pending_produce = Arc::clone(pending_produce);
+            pending.on_ready(move |appended| on_disk(pending_produce, place, &leader, appended));
         }
         Err(error) if refused::is_about_records(&error) => {
-            under_way.left.fetch_add(1, Ordering::Relaxed);
-            let under_way = Arc::clone(under_way);
+            pending_produce.left.fetch_add(1, Ordering::Relaxed);
+            let pending_produce = Arc::clone(pending_produce);
             broker.jobs.run(move || {
                 let refused = refused::records(&records, &error);
-                under_way.set(place, |response| {
+                pending_produce.set(place, |response| {
                     refuse(response, code_of(&error), error.to_string());
                     response.record_errors = refused;
                 });
-                under_way.one_less();
+                pending_produce.one_less();
             });
         }
         Err(error) => {
-            under_way.set(place, |response| refuse(response, code_of(&error), error.to_string()));
+            pending_produce
+                .set(place, |response| refuse(response, code_of(&error), error.to_string()));
         }
     }
 }
@@ -226,7 +236,7 @@ fn checked(records: Bytes) -> Result<ClientBatch, (Code, String)> {
 }
 
 fn on_disk(
-    under_way: Arc<UnderWay>,
+    pending_produce: Arc<PendingProduce>,
     place: (usize, usize),
     leader: &Leader,
     appended: loglane::Result<AppendInfo>,
@@ -235,17 +245,17 @@ fn on_disk(
         Ok(info) => info,
         Err(error) => {
             let (message, code) = (error.to_string(), Uncommitted::Log(error).code());
-            under_way.set(place, |response| refuse(response, code, message));
-            return under_way.one_less();
+            pending_produce.set(place, |response| refuse(response, code, message));
+            return pending_produce.one_less();
         }
     };
-    let (log, until) = (leader.log().clone(), under_way.until);
+    let (log, until) = (leader.log().clone(), pending_produce.until);
     leader.commit_until(Offset(info.last_offset.0 + 1), until, move |committed| {
-        under_way.set(place, |response| match committed {
+        pending_produce.set(place, |response| match committed {
             Ok(()) => acknowledge(response, &log, info),
             Err(code) => response.error_code = code.code(),
         });
-        under_way.one_less();
+        pending_produce.one_less();
     });
 }
 
@@ -269,9 +279,9 @@ fn acks_are_known(request: &ProduceRequest) -> bool {
     matches!(request.acks, -1..=1)
 }
 
-impl UnderWay {
+impl PendingProduce {
     /// With a response for each partition, and nothing submitted yet.
-    fn new(request: &ProduceRequest, throttle_ms: i32, answer: Responder) -> Arc<UnderWay> {
+    fn new(request: &ProduceRequest, throttle_ms: i32, answer: Responder) -> Arc<PendingProduce> {
         let by_id = answer.version() >= 13;
         let mut responses = Vec::with_capacity(request.topic_data.len());
         for topic in &request.topic_data {
@@ -285,7 +295,7 @@ impl UnderWay {
             });
         }
         let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-        Arc::new(UnderWay {
+        Arc::new(PendingProduce {
             left: AtomicUsize::new(1),
             responses: Mutex::new(responses),
             answer: Mutex::new(Some(answer)),

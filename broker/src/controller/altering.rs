@@ -23,7 +23,7 @@ const SUBTRACT: i8 = 3;
 pub(super) type Altered = Result<(), Refused>;
 
 /// What is to change of one resource, such as a topic.
-pub(super) struct Wanted<'a> {
+pub(super) struct ResourceChanges<'a> {
     pub(super) kind: i8,
     pub(super) name: &'a StrBytes,
     /// Name, operation and value of each setting.
@@ -35,7 +35,7 @@ pub(super) trait Altering: loglane_protocol::Request + Send + 'static {
     /// True if it takes back all settings that it does not name.
     const IS_WHOLE: bool;
 
-    fn wanted(&self) -> Vec<Wanted<'_>>;
+    fn wanted(&self) -> Vec<ResourceChanges<'_>>;
 
     fn only_validates(&self) -> bool;
 
@@ -54,13 +54,13 @@ macro_rules! altering {
         impl Altering for $request {
             const IS_WHOLE: bool = $is_whole;
 
-            fn wanted(&self) -> Vec<Wanted<'_>> {
+            fn wanted(&self) -> Vec<ResourceChanges<'_>> {
                 let wanted = self.resources.iter().map(|resource| {
                     let configs = resource.configs.iter();
                     let changes =
                         configs.map(|$config| (&$config.name, $operation, $config.value.as_ref()));
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
-                    Wanted { kind, name, changes: changes.collect() }
+                    ResourceChanges { kind, name, changes: changes.collect() }
                 });
                 wanted.collect()
             }
@@ -109,7 +109,10 @@ altering!(IncrementalAlterConfigsRequest, incremental_alter_configs_response, fa
 });
 
 /// Checks the form of each resource, and calls `then` with those that pass, one after the other.
-pub(super) fn check_all(all: &[Wanted<'_>], then: impl Fn(&Wanted<'_>) -> Altered) -> Vec<Altered> {
+pub(super) fn check_all(
+    all: &[ResourceChanges<'_>],
+    then: impl Fn(&ResourceChanges<'_>) -> Altered,
+) -> Vec<Altered> {
     let mut counts: BTreeMap<(i8, &str), u32> = BTreeMap::new();
     for wanted in all {
         *counts.entry((wanted.kind, wanted.name)).or_default() += 1;
@@ -121,7 +124,7 @@ pub(super) fn check_all(all: &[Wanted<'_>], then: impl Fn(&Wanted<'_>) -> Altere
     results.collect()
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> ResourceChanges<'a> {
     fn check_form(&self) -> Altered {
         let names: BTreeSet<&str> = self.changes.iter().map(|(name, ..)| name.as_str()).collect();
         if names.len() < self.changes.len() {

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Fetch, Lookup, Wanted};
+use super::{CachedPartition, Fetch, Lookup};
 use crate::security::Access;
 use crate::sync::Mutex;
 use crate::topics::{Topic, TopicKey, Topics};
@@ -17,9 +17,10 @@ const WAIT_MIN: Duration = Duration::from_secs(5);
 pub(super) const NOT_OPEN: Code = Code::NotLeaderOrFollower;
 
 /// Those of a session's partitions that have to be opened.
-pub(super) fn of_session(topics: &Topics, wanted: &[Wanted]) -> Vec<(Arc<Topic>, i32)> {
+pub(super) fn of_session(topics: &Topics, wanted: &[CachedPartition]) -> Vec<(Arc<Topic>, i32)> {
     let closed = wanted.iter().filter(|wanted| wanted.is_closed());
-    let find = |wanted: &Wanted| topics.find(TopicKey::of(&wanted.topic, wanted.topic_id)).ok();
+    let find =
+        |wanted: &CachedPartition| topics.find(TopicKey::of(&wanted.topic, wanted.topic_id)).ok();
     closed.filter_map(|wanted| Some((find(wanted)?, wanted.number))).collect()
 }
 
@@ -33,7 +34,7 @@ impl Fetch {
         bytes_min: u64,
         wait: Duration,
     ) {
-        let Some(found) = self.look() else {
+        let Some(found) = self.read_all() else {
             return self.on_disk(move |fetch| fetch.answer_beside(closed, access, bytes_min, wait));
         };
         let broker = Arc::clone(&self.broker);

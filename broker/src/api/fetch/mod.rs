@@ -50,7 +50,7 @@ struct Fetch {
 }
 
 /// What is asked of one partition.
-struct Wanted {
+struct CachedPartition {
     topic: TopicName,
     topic_id: Uuid,
     number: i32,
@@ -69,7 +69,7 @@ struct Wanted {
 }
 
 /// What one partition gives.
-struct Found {
+struct PartitionResult {
     data: PartitionData,
     lease: Option<Lease>,
 }
@@ -134,11 +134,11 @@ impl Fetch {
     }
 
     fn answer_or_wait(self, bytes_min: u64, wait: Duration) {
-        let Some(found) = self.look() else {
+        let Some(found) = self.read_all() else {
             return self.on_disk(move |fetch| fetch.answer_or_wait(bytes_min, wait));
         };
-        let bytes: u64 = found.iter().map(Found::bytes).sum();
-        let has_error = found.iter().any(Found::is_urgent);
+        let bytes: u64 = found.iter().map(PartitionResult::bytes).sum();
+        let has_error = found.iter().any(PartitionResult::is_urgent);
         if bytes >= bytes_min || has_error || wait.is_zero() {
             return self.send(found);
         }
@@ -157,7 +157,7 @@ impl Fetch {
         if self.client.is_gone() {
             return self.answer.without_response();
         }
-        match self.look() {
+        match self.read_all() {
             Some(found) => self.send(found),
             None => self.on_disk(Fetch::answer_now),
         }
@@ -171,8 +171,9 @@ impl Fetch {
 
     /// The partitions that may get more records, and from where on.
     fn interests(&self) -> Vec<(Partition, Offset)> {
-        let interest = |wanted: &Wanted| {
-            let log = wanted.served().ok().filter(|(source, _)| !source.is_slowed)?.1.log.clone();
+        let interest = |wanted: &CachedPartition| {
+            let log =
+                wanted.served().ok().filter(|(source, _)| !source.is_throttled)?.1.log.clone();
             // A consumer that is ahead of a new leader's high watermark waits until that moves.
             let from = if self.reader.is_follower() {
                 wanted.from
@@ -186,11 +187,11 @@ impl Fetch {
 
     /// What each partition has, in the order in which they are wanted. `None` if this thread would have to wait for the disk,
     /// and must not.
-    fn look(&self) -> Option<Vec<Found>> {
+    fn read_all(&self) -> Option<Vec<PartitionResult>> {
         let wanted = &self.session.wanted;
         let (before, from) = wanted.split_at(self.session.first.min(wanted.len()));
         let (mut left, mut has_some) = (self.bytes_max, false);
-        let mut look = |wanted: &Wanted| {
+        let mut read_all = |wanted: &CachedPartition| {
             let found = match wanted.served() {
                 Ok((source, replica)) => self.find_at(wanted, source, replica, left, has_some)?,
                 Err(code) => wanted.failed(code),
@@ -199,7 +200,8 @@ impl Fetch {
             left = left.saturating_sub(found.bytes());
             Some(found)
         };
-        let found: Option<Vec<Found>> = from.iter().chain(before).map(&mut look).collect();
+        let found: Option<Vec<PartitionResult>> =
+            from.iter().chain(before).map(&mut read_all).collect();
         let mut found = found?;
         found.rotate_right(before.len());
         Some(found)
@@ -209,12 +211,12 @@ impl Fetch {
     /// the limits hold, since clients refuse responses that are much larger than they asked for.
     fn find(
         &self,
-        wanted: &Wanted,
+        wanted: &CachedPartition,
         from: Offset,
         partition: &Partition,
         left: u64,
         has_some: bool,
-    ) -> Option<Found> {
+    ) -> Option<PartitionResult> {
         let limit = wanted.bytes_max.min(left);
         let (max_bytes, isolation) = (limit.max(1), self.isolation);
         let options = FetchOptions { max_bytes, isolation, ..Default::default() };
@@ -246,13 +248,13 @@ impl Fetch {
             .with_log_start_offset(lease.log_start_offset().0)
             .with_aborted_transactions(aborted);
         let fits = !has_some || lease.bytes() <= limit;
-        Some(Found { data, lease: fits.then_some(lease) })
+        Some(PartitionResult { data, lease: fits.then_some(lease) })
     }
 
-    fn send(mut self, found: Vec<Found>) {
+    fn send(mut self, found: Vec<PartitionResult>) {
         let (version, goes_on) = (self.answer.version(), self.session.goes_on());
         let last = found.iter().rposition(|found| found.bytes() > 0);
-        let bytes = found.iter().map(Found::bytes).sum();
+        let bytes = found.iter().map(PartitionResult::bytes).sum();
         let (broker, client, id) = (&self.broker, &self.client, &self.client_id);
         let throttle_ms = match self.reader.is_follower() {
             true => 0,
@@ -282,7 +284,7 @@ impl Fetch {
     }
 }
 
-impl Found {
+impl PartitionResult {
     /// Whether it has something to tell without records.
     fn is_urgent(&self) -> bool {
         let PartitionData { error_code, diverging_epoch, preferred_read_replica, .. } = &self.data;
@@ -294,14 +296,14 @@ impl Found {
     }
 }
 
-impl Wanted {
+impl CachedPartition {
     fn new(
         topic: &TopicName,
         topic_id: Uuid,
         asked: &FetchPartition,
         replica: Result<Option<Arc<Replica>>, Code>,
-    ) -> Wanted {
-        Wanted {
+    ) -> CachedPartition {
+        CachedPartition {
             topic: topic.clone(),
             topic_id,
             number: asked.partition,
@@ -341,10 +343,10 @@ impl Wanted {
             .with_records(Some(Bytes::new()))
     }
 
-    fn failed(&self, code: Code) -> Found {
+    fn failed(&self, code: Code) -> PartitionResult {
         let data = self.data().with_error_code(code.code());
         let data =
             data.with_high_watermark(-1).with_last_stable_offset(-1).with_log_start_offset(-1);
-        Found { data, lease: None }
+        PartitionResult { data, lease: None }
     }
 }

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Found, Wanted};
+use super::{CachedPartition, PartitionResult};
 use crate::fields::put_varint;
 use crate::net::Response;
 use bytes::{BufMut, BytesMut};
@@ -17,7 +17,7 @@ pub(super) fn write(
     version: i16,
     throttle_ms: i32,
     session_id: i32,
-    found: Vec<(&Wanted, Found)>,
+    found: Vec<(&CachedPartition, PartitionResult)>,
 ) -> Result<(), String> {
     let is_compact = version >= COMPACT;
     let bytes = response.bytes();
@@ -28,7 +28,8 @@ pub(super) fn write(
     }
     // Partitions of a topic stand together as they were asked for.
     let is_same_topic =
-        |(a, _): &(&Wanted, Found), (b, _): &(&Wanted, Found)| a.is_of(&b.topic, b.topic_id);
+        |(a, _): &(&CachedPartition, PartitionResult),
+         (b, _): &(&CachedPartition, PartitionResult)| a.is_of(&b.topic, b.topic_id);
     let counts: Vec<usize> = found.chunk_by(is_same_topic).map(<[_]>::len).collect();
     put_count(bytes, is_compact, counts.len());
     let mut found = found.into_iter();
@@ -46,7 +47,7 @@ pub(super) fn write(
     Ok(())
 }
 
-fn put_topic(bytes: &mut BytesMut, version: i16, topic: &Wanted) -> Result<(), String> {
+fn put_topic(bytes: &mut BytesMut, version: i16, topic: &CachedPartition) -> Result<(), String> {
     if version >= BY_ID {
         bytes.put_slice(topic.topic_id.as_bytes());
         return Ok(());
@@ -60,7 +61,11 @@ fn put_topic(bytes: &mut BytesMut, version: i16, topic: &Wanted) -> Result<(), S
     Ok(())
 }
 
-fn put_partition(response: &mut Response, version: i16, found: Found) -> Result<(), String> {
+fn put_partition(
+    response: &mut Response,
+    version: i16,
+    found: PartitionResult,
+) -> Result<(), String> {
     let bytes = response.bytes();
     found.data.encode_in::<FetchResponse>(bytes, version).map_err(|error| error.to_string())?;
     let Some(lease) = found.lease.filter(|lease| lease.bytes() > 0) else { return Ok(()) };

@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::Wanted;
+use super::CachedPartition;
 use super::source::Reader;
 use crate::broker::Broker;
 use crate::collections::HashMap;
@@ -35,7 +35,7 @@ pub(super) struct Session {
     pub(super) id: i32,
     /// Of the next request.
     epoch: i32,
-    pub(super) wanted: Vec<Wanted>,
+    pub(super) wanted: Vec<CachedPartition>,
     /// Where each partition is in `wanted`.
     places: HashMap<(Uuid, TopicName, i32), usize>,
     /// The first to look at, so that each gets its turn when a response is full.
@@ -111,11 +111,11 @@ impl Session {
                     Ok(hosted) => hosted.if_open(asked.partition).map(Option::<&_>::cloned),
                     Err(code) => Err(**code),
                 };
-                let wanted = Wanted::new(&topic.topic, topic.topic_id, &asked, replica);
+                let wanted = CachedPartition::new(&topic.topic, topic.topic_id, &asked, replica);
                 let known =
                     self.places.get(&wanted.place()).and_then(|at| self.wanted.get_mut(*at));
                 match known {
-                    Some(known) => *known = Wanted { told: known.told, ..wanted },
+                    Some(known) => *known = CachedPartition { told: known.told, ..wanted },
                     None => {
                         self.places.insert(wanted.place(), self.wanted.len());
                         self.wanted.push(wanted);
@@ -146,7 +146,7 @@ impl Session {
         let Lookup { broker, access, reader } = lookup;
         let version = broker.version();
         let is_new = std::mem::replace(&mut self.version, version) != version;
-        let may_differ = |wanted: &&mut Wanted| {
+        let may_differ = |wanted: &&mut CachedPartition| {
             is_new || !matches!(wanted.replica, Ok(Some(_))) || access.is_limited()
         };
         for wanted in self.wanted.iter_mut().filter(may_differ) {

@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Fetch, Found, Wanted, closed};
+use super::{CachedPartition, Fetch, PartitionResult, closed};
 use crate::broker::Broker;
 use crate::cluster::{AtDamage, LogEnd, Replica};
 use crate::security::{Access, Operation};
@@ -24,11 +24,11 @@ const KNOWS_RACKS: i16 = 11;
 pub(super) struct Source {
     epoch: i32,
     /// The logs of both sides part here: the last epoch that they share, and its end.
-    parted: Option<(i32, i64)>,
+    diverging_epoch: Option<(i32, i64)>,
     /// Administrators have limited how fast it is copied.
-    pub(super) is_slowed: bool,
+    pub(super) is_throttled: bool,
     /// The consumer is to read at this follower instead.
-    nearer: Option<BrokerId>,
+    preferred_replica: Option<BrokerId>,
 }
 
 /// The sender of a fetch.
@@ -71,7 +71,7 @@ impl Reader {
 
     /// Checks the reader's position against a replica, and notes how far a follower has got. Each request does this for all partitions of
     /// its session, since a follower does not name those in which it has not moved.
-    pub(super) fn arrive(&self, broker: &Broker, wanted: &Wanted) -> Result<Source, Code> {
+    pub(super) fn arrive(&self, broker: &Broker, wanted: &CachedPartition) -> Result<Source, Code> {
         let replica = wanted.replica.as_ref().map_err(|code| *code)?;
         let (replica, from) = (replica.as_ref().ok_or(closed::NOT_OPEN)?, wanted.from.0);
         if let Reader::Follower { id, .. } = self {
@@ -84,20 +84,20 @@ impl Reader {
             }
             _ => replica.leads(wanted.leader_epoch),
         }?;
-        let parted = replica.diverges(from, wanted.last_fetched_epoch)?;
-        let (mut is_slowed, mut nearer) = (false, None);
+        let diverging_epoch = replica.diverges(from, wanted.last_fetched_epoch)?;
+        let (mut is_throttled, mut preferred_replica) = (false, None);
         match self {
             Reader::Follower { id, epoch } => {
                 // What it has beyond the place where the logs part does not count.
-                if parted.is_none() {
+                if diverging_epoch.is_none() {
                     replica.fetched(*id, *epoch, wanted.log_start, from)?;
                 }
-                is_slowed = !replica.is_in_sync(*id) && broker.replicas.is_slowed(replica);
+                is_throttled = !replica.is_in_sync(*id) && broker.replicas.is_throttled(replica);
             }
             Reader::Consumer { rack, .. } if rack.is_empty() => {}
-            Reader::Consumer { rack, .. } => nearer = replica.follower_in(rack, from),
+            Reader::Consumer { rack, .. } => preferred_replica = replica.follower_in(rack, from),
         }
-        Ok(Source { epoch, parted, is_slowed, nearer })
+        Ok(Source { epoch, diverging_epoch, is_throttled, preferred_replica })
     }
 }
 
@@ -105,15 +105,15 @@ impl Fetch {
     /// As [`Fetch::find`], with the rules of replication.
     pub(super) fn find_at(
         &self,
-        wanted: &Wanted,
+        wanted: &CachedPartition,
         source: &Source,
         replica: &Replica,
         left: u64,
         has_some: bool,
-    ) -> Option<Found> {
+    ) -> Option<PartitionResult> {
         let partition = &replica.log;
         if let Some(data) = self.without_records(wanted, source, partition) {
-            return Some(Found { data, lease: None });
+            return Some(PartitionResult { data, lease: None });
         }
         let mut from = wanted.from;
         let mut found = self.find(wanted, from, partition, left, has_some)?;
@@ -138,7 +138,7 @@ impl Fetch {
         if is_stale || is_for_leader {
             return Some(wanted.failed(Code::NotLeaderOrFollower));
         }
-        if source.is_slowed && !self.broker.replicas.may_send(found.bytes()) {
+        if source.is_throttled && !self.broker.replicas.may_send(found.bytes()) {
             found.lease = None;
         }
         Some(found)
@@ -147,18 +147,21 @@ impl Fetch {
     /// The answer for a reader that gets no records here now.
     fn without_records(
         &self,
-        wanted: &Wanted,
+        wanted: &CachedPartition,
         source: &Source,
         log: &Partition,
     ) -> Option<PartitionData> {
         // A consumer may have read further at another replica. It would reset its offset if it heard that the log has no such record.
         let is_ahead = || wanted.from > log.high_watermark() && wanted.from <= log.log_end_offset();
-        let data = match (source.parted, source.nearer) {
+        let data = match (source.diverging_epoch, source.preferred_replica) {
             (Some((epoch, end)), _) => {
-                let parted = EpochEndOffset::default().with_epoch(epoch).with_end_offset(end);
-                wanted.data().with_diverging_epoch(parted)
+                let diverging_epoch =
+                    EpochEndOffset::default().with_epoch(epoch).with_end_offset(end);
+                wanted.data().with_diverging_epoch(diverging_epoch)
             }
-            (None, Some(nearer)) => wanted.data().with_preferred_read_replica(nearer),
+            (None, Some(preferred_replica)) => {
+                wanted.data().with_preferred_read_replica(preferred_replica)
+            }
             (None, None) if !self.reader.is_follower() && is_ahead() => wanted.data(),
             (None, None) => return None,
         };

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::{
-    Arc, Broker, Request, Responder, Unreadable, WITH_IDS, Wanted, may_commit, new_offset,
+    Arc, Broker, Request, RequestedOffset, Responder, Unreadable, WITH_IDS, may_commit, new_offset,
 };
 use crate::groups::{Committed, Committer, NewOffset, Stale};
 use crate::security::{Access, Operation};
@@ -94,7 +94,7 @@ fn check(
         let partitions = topic.partitions.iter().map(|partition| {
             let number = partition.partition_index;
             let response = OffsetCommitResponsePartition::default().with_partition_index(number);
-            let wanted = Wanted {
+            let wanted = RequestedOffset {
                 partition: number,
                 offset: partition.committed_offset,
                 leader_epoch: partition.committed_leader_epoch,

@@ -31,7 +31,7 @@ pub(super) const APIS: &[Api] = &[
 ];
 
 /// An offset as a client commits it.
-struct Wanted<'a> {
+struct RequestedOffset<'a> {
     partition: i32,
     offset: i64,
     leader_epoch: i32,
@@ -42,7 +42,7 @@ struct Wanted<'a> {
 fn new_offset(
     broker: &Broker,
     topic: &Result<Arc<Topic>, Code>,
-    wanted: &Wanted<'_>,
+    wanted: &RequestedOffset<'_>,
 ) -> Result<NewOffset, Code> {
     let topic = with_partition(topic, wanted.partition)?;
     let metadata = wanted.metadata.map_or("", |text| text.as_str());

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Arc, Broker, Request, Responder, Unreadable, Wanted, may_commit, new_offset};
+use super::{Arc, Broker, Request, RequestedOffset, Responder, Unreadable, may_commit, new_offset};
 use crate::cluster::Entrant;
 use crate::groups::{Committed, Committer, NewOffset, Prepared, Stale};
 use crate::security::{Access, Operation};
@@ -135,7 +135,7 @@ fn check(
         let partitions = topic.partitions.iter().map(|partition| {
             let number = partition.partition_index;
             let response = TxnOffsetCommitResponsePartition::default().with_partition_index(number);
-            let wanted = Wanted {
+            let wanted = RequestedOffset {
                 partition: number,
                 offset: partition.committed_offset,
                 leader_epoch: partition.committed_leader_epoch,

@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Batch, Counting, UnderWay, append};
+use super::{Batch, PendingProduce, SequenceMode, append};
 use crate::broker::Broker;
 use crate::cluster::Entrant;
 use crate::transactions::{Admitted, Producer};
@@ -28,14 +28,14 @@ pub(super) fn is_transactional(data: &PartitionProduceData) -> bool {
 /// Appends them when the coordinator has let their producer in.
 pub(super) fn append_all(
     broker: &Arc<Broker>,
-    under_way: &Arc<UnderWay>,
+    pending_produce: &Arc<PendingProduce>,
     version: i16,
     id: Option<&TransactionalId>,
     batches: Vec<Batch>,
 ) {
     let refuse = |code: Code| {
         batches.iter().for_each(|batch| {
-            under_way.set(batch.place, |response| response.error_code = code.code());
+            pending_produce.set(batch.place, |response| response.error_code = code.code());
         });
     };
     let Some(id) = id else {
@@ -45,7 +45,8 @@ pub(super) fn append_all(
         return refuse(Code::InvalidProducerIdMapping);
     };
     let adds = version >= ADDS_FROM;
-    let counting = if adds { Counting::BeginsAnew } else { Counting::GoesOn };
+    let sequence_mode =
+        if adds { SequenceMode::RestartsPerTransaction } else { SequenceMode::Continues };
     let mut entrants = Vec::new();
     for batch in batches {
         let header = batch.data.records.as_ref().and_then(|all| BatchHeader::read(all).ok());
@@ -56,17 +57,17 @@ pub(super) fn append_all(
             sequence: header.map_or(0, |header| header.base_sequence),
             counts_on: !adds,
         };
-        under_way.left.fetch_add(1, Ordering::Relaxed);
-        let (on, under_way, replica) =
-            (Arc::clone(broker), Arc::clone(under_way), Arc::clone(&batch.leader.replica));
+        pending_produce.left.fetch_add(1, Ordering::Relaxed);
+        let (on, pending_produce, replica) =
+            (Arc::clone(broker), Arc::clone(pending_produce), Arc::clone(&batch.leader.replica));
         let then = move |entered: Result<(), Code>| {
             match entered {
-                Ok(()) => append(&on, &under_way, batch, counting),
-                Err(code) => under_way.set(batch.place, |response| {
+                Ok(()) => append(&on, &pending_produce, batch, sequence_mode),
+                Err(code) => pending_produce.set(batch.place, |response| {
                     response.error_code = code_for(code, version).code();
                 }),
             }
-            under_way.one_less();
+            pending_produce.one_less();
         };
         entrants.push((replica, entrant, Box::new(then) as Admitted));
     }

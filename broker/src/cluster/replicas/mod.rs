@@ -220,7 +220,7 @@ impl Replicas {
     }
 
     /// Whether administrators have limited how fast others copy a replica that are not in sync.
-    pub(crate) fn is_slowed(&self, replica: &Replica) -> bool {
+    pub(crate) fn is_throttled(&self, replica: &Replica) -> bool {
         self.throttle.is_for(&self.neighbours.image.load(), &replica.topic, replica.number)
     }
 

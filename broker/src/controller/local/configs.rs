@@ -5,7 +5,7 @@
 use super::LocalController;
 use crate::configs::{self, Change, Defaults, Dynamic, Remembered, Source};
 use crate::controller::Envelope;
-use crate::controller::altering::{Altered, Altering, Wanted, check_all};
+use crate::controller::altering::{Altered, Altering, ResourceChanges, check_all};
 use crate::controller::resources::{BROKER, CLIENT_METRICS, GROUP, TOPIC, check_access, refuse};
 use crate::error::{Refused, Unreadable, described};
 use crate::net::Responder;
@@ -35,7 +35,7 @@ pub(super) fn alter<R: Altering>(
 
 fn alter_one(
     controller: &LocalController,
-    wanted: &Wanted<'_>,
+    wanted: &ResourceChanges<'_>,
     is_whole: bool,
     validate_only: bool,
 ) -> Altered {
@@ -65,7 +65,7 @@ fn alter_one(
 
 fn alter_topic(
     controller: &LocalController,
-    wanted: &Wanted<'_>,
+    wanted: &ResourceChanges<'_>,
     is_whole: bool,
     validate_only: bool,
 ) -> Altered {
@@ -93,7 +93,7 @@ fn alter_topic(
 /// Defaults of topics change at once. Other dynamic settings come from Kafka, and can only be deleted, which holds from the next start on.
 fn alter_broker(
     controller: &LocalController,
-    wanted: &Wanted<'_>,
+    wanted: &ResourceChanges<'_>,
     is_whole: bool,
     validate_only: bool,
 ) -> Altered {

@@ -6,7 +6,7 @@
 
 mod auto_topic_creation;
 
-use super::altering::{Altering, Wanted, check_all};
+use super::altering::{Altering, ResourceChanges, check_all};
 use super::resources::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
 use super::{Controller, Envelope, Requester};
 use crate::Options;
@@ -68,7 +68,7 @@ impl RemoteController {
             let Requester { user, host } = &request.from;
             self.member.forwarder.ask(&passed, request.version, user, host, move |response| {
                 let answers = response.map(R::results);
-                let of_controller = |wanted: &Wanted<'_>| {
+                let of_controller = |wanted: &ResourceChanges<'_>| {
                     let answers = answers.as_ref().map_err(|code| (*code, None))?;
                     let found = answers.get(&(wanted.kind, wanted.name.to_string()));
                     found.cloned().unwrap_or(Err((Code::UnknownServerError, None)))
@@ -84,7 +84,7 @@ impl RemoteController {
         Ok(())
     }
 
-    fn check(&self, wanted: &Wanted<'_>, is_whole: bool) -> Result<(), Refused> {
+    fn check(&self, wanted: &ResourceChanges<'_>, is_whole: bool) -> Result<(), Refused> {
         match wanted.kind {
             TOPIC | GROUP | CLIENT_METRICS => Ok(()),
             BROKER => {
