@@ -4,7 +4,7 @@
 
 use crate::Options;
 use crate::clock::Now;
-use crate::cluster::{Image, Member, Replica, Replicas};
+use crate::cluster::{ClusterBroker, Image, Replica, Replicas};
 use crate::configs::OfGroups;
 use crate::controller::Controller;
 use crate::jobs::Jobs;
@@ -28,7 +28,7 @@ pub(crate) struct Context {
     /// Changes the metadata.
     pub(crate) controller: Arc<dyn Controller>,
     /// The connections to the other nodes of its Apache Kafka cluster; `None` if it is a cluster of its own.
-    pub(crate) member: Option<Arc<Member>>,
+    pub(crate) member: Option<Arc<ClusterBroker>>,
     /// The settings of single groups.
     pub(crate) group_settings: Arc<OfGroups>,
     /// Tells the time. Tests have clocks of their own.

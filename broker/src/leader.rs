@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The broker's own records wait this long for other replicas, as Kafka's do (`offsets.commit.timeout.ms`).
-const PATIENCE: Duration = Duration::from_secs(5);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A partition to which this broker appends.
 #[derive(Clone)]
@@ -91,7 +91,7 @@ impl Leader {
 
     /// Does the same as [`Leader::commit_until`], for records of the broker itself.
     pub(crate) fn commit(&self, end: Offset, then: impl FnOnce(Result<(), Code>) + Send + 'static) {
-        self.commit_until(end, Some(runtime::now() + PATIENCE), then);
+        self.commit_until(end, Some(runtime::now() + COMMIT_TIMEOUT), then);
     }
 
     /// Hands records of the broker itself to the log by `start`. `then` gets the offset behind them when they are on this broker's disk.

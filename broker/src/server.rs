@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use crate::broker::Broker;
-use crate::cluster::{Member, Replicas};
+use crate::cluster::{ClusterBroker, Replicas};
 use crate::configs::{self, Defaults, OfGroups, Start};
 use crate::context::Context;
 use crate::controller::{Controller, LocalController, RemoteController};
@@ -111,7 +111,7 @@ impl Server {
             }
         };
         let disk = Arc::new(Pool::new(&threads));
-        let member = Member::join(&options, &engines, &endpoints, (&threads, &disk), told)?;
+        let member = ClusterBroker::join(&options, &engines, &endpoints, (&threads, &disk), told)?;
         let member = member.map(Arc::new);
         let image = member.as_ref().map_or_else(Arc::default, |member| Arc::clone(&member.image));
         let replicas = match &member {

@@ -99,7 +99,7 @@ fn described(
         .with_leader_id(leader.unwrap_or(BrokerId(-1)))
         .with_leader_epoch(partition.leader_epoch)
         .with_replica_nodes(partition.replicas.clone())
-        .with_isr_nodes(partition.in_sync.clone())
+        .with_isr_nodes(partition.isr.clone())
         .with_eligible_leader_replicas(Some(partition.eligible.clone()))
         .with_last_known_elr(Some(partition.last_known_eligible.clone()))
         .with_offline_replicas(partition.offline(&image.nodes, listener))

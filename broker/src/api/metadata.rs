@@ -163,7 +163,7 @@ fn found(image: &Image, topic: &Topic, listener: &str, version: i16) -> Metadata
             .with_leader_id(leader.unwrap_or(BrokerId(-1)))
             .with_leader_epoch(partition.leader_epoch)
             .with_replica_nodes(partition.replicas.clone())
-            .with_isr_nodes(partition.in_sync.clone())
+            .with_isr_nodes(partition.isr.clone())
             .with_offline_replicas(partition.offline(&image.nodes, listener))
     };
     let mut last: Option<(&Arc<Partition>, MetadataResponsePartition)> = None;

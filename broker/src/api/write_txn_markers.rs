@@ -5,7 +5,7 @@
 use super::Api;
 use super::Responder;
 use crate::broker::Broker;
-use crate::cluster::Marking;
+use crate::cluster::TxnMarkerRequest;
 use crate::gather::Gather;
 use crate::security::{Access, Operation};
 use crate::transactions::{MarkerOrigin, write_marker};
@@ -77,8 +77,11 @@ fn write_markers(
     });
     for (index, (marker, partitions)) in markers.into_iter().enumerate() {
         let gather = Arc::clone(&gather);
-        let marking =
-            Marking { marker, partitions, then: Box::new(move |all| gather.set(index, all)) };
+        let marking = TxnMarkerRequest {
+            marker,
+            partitions,
+            then: Box::new(move |all| gather.set(index, all)),
+        };
         write_marker(broker, &broker.groups, marking, MarkerOrigin::Request);
     }
 }

@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::entering::{Then, answers_of, by_topic};
 use super::sender::{BrokerClient, Lane, QueuedRequest};
+use super::txn_verification::{Then, answers_of, by_topic};
 use crate::collections::HashMap;
 use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::messages::write_txn_markers_request::{
@@ -13,13 +13,13 @@ use loglane_protocol::messages::{ProducerId, TopicName, WriteTxnMarkersRequest};
 use std::collections::BTreeMap;
 
 /// The end of a transaction, for the partitions that one broker leads.
-pub(crate) struct Marking {
+pub(crate) struct TxnMarkerRequest {
     pub(crate) marker: TransactionMarker,
     pub(crate) partitions: Vec<(TopicName, i32)>,
     pub(crate) then: Then,
 }
 
-impl QueuedRequest for Marking {
+impl QueuedRequest for TxnMarkerRequest {
     const LANE: Lane = Lane::Leader;
     type Key = i64;
 
@@ -27,13 +27,16 @@ impl QueuedRequest for Marking {
         self.marker.producer_id
     }
 
-    fn send_batch(to: &mut BrokerClient, all: BTreeMap<i64, Marking>) -> Vec<Marking> {
+    fn send_batch(
+        to: &mut BrokerClient,
+        all: BTreeMap<i64, TxnMarkerRequest>,
+    ) -> Vec<TxnMarkerRequest> {
         let request = WriteTxnMarkersRequest::default()
-            .with_markers(all.values().map(Marking::written).collect());
+            .with_markers(all.values().map(TxnMarkerRequest::written).collect());
         let results = to.call(&request).map(|response| response.markers).unwrap_or_default();
         let results: HashMap<i64, _> =
             results.into_iter().map(|result| (result.producer_id.0, result.topics)).collect();
-        for (producer_id, Marking { partitions, then, .. }) in all {
+        for (producer_id, TxnMarkerRequest { partitions, then, .. }) in all {
             let codes = results.get(&producer_id).into_iter().flatten().flat_map(|topic| {
                 topic
                     .partitions
@@ -46,7 +49,7 @@ impl QueuedRequest for Marking {
     }
 }
 
-impl Marking {
+impl TxnMarkerRequest {
     fn written(&self) -> WritableTxnMarker {
         let topics = by_topic(&self.partitions).map(|(name, numbers)| {
             WritableTxnMarkerTopic::default().with_name(name).with_partition_indexes(numbers)

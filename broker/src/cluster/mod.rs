@@ -10,17 +10,17 @@
 //! | file | what |
 //! |---|---|
 //! | `node.rs` | which node of which cluster the directory is of |
-//! | `dirs.rs`, `placing.rs` | the directories of `log.dirs`, and which replica is in which |
+//! | `dirs.rs`, `dir_assignments.rs` | the directories of `log.dirs`, and which replica is in which |
 //! | `last_run.rs` | whether the directories have lost records since the last registration |
 //! | `client.rs`, `connection.rs`, `stream.rs` | the client of another node, and its connection |
 //! | `controllers.rs` | which controller is active, and how requests reach it |
 //! | `log/` | the metadata log, with its snapshots |
-//! | `follower.rs` | who is told what the log says |
+//! | `metadata_listener.rs` | who is told what the log says |
 //! | `image.rs` | what all of its records come to |
 //! | `registration.rs`, `heart.rs` | the broker comes, stays and leaves |
 //! | `replicas/` | partitions that this broker has, and what it does with them |
 //! | `fetchers/` | copies what other brokers lead |
-//! | `entering.rs` | asks the coordinators of transactions whether producers may write here |
+//! | `txn_verification.rs` | asks the coordinators of transactions whether producers may write here |
 //! | `markers.rs` | asks the leaders of partitions to end transactions |
 //! | `sender.rs`, `replication.rs` | the threads that send requests to other nodes, and what they share with the fetchers |
 //! | `throttle.rs` | limits of replication |
@@ -32,19 +32,18 @@
 mod client;
 mod connection;
 mod controllers;
+mod dir_assignments;
 mod dirs;
 mod end;
-mod entering;
 mod fetchers;
-mod follower;
 mod forward;
 mod heart;
 pub(crate) mod image;
 mod last_run;
 mod log;
 mod markers;
+mod metadata_listener;
 mod node;
-mod placing;
 mod registration;
 mod replicas;
 mod replication;
@@ -54,18 +53,19 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod txn_verification;
 
 pub(crate) use connection::{Address, ClientSecurity, Connection, NodeApiVersions};
 pub(crate) use dirs::Dir;
 pub(crate) use end::End;
-pub(crate) use entering::Question;
-pub(crate) use follower::{Fault, Follower};
 pub(crate) use image::{Image, Published};
-pub(crate) use markers::Marking;
+pub(crate) use markers::TxnMarkerRequest;
+pub(crate) use metadata_listener::{Fault, MetadataListener};
 pub(crate) use node::Node;
 pub(crate) use registration::FEATURES;
-pub(crate) use replicas::{AtDamage, Entrant, LogEnd, Replica, Replicas};
+pub(crate) use replicas::{AtDamage, LogEnd, Replica, Replicas, TxnProducer};
 pub(crate) use sender::{BrokerClient, Lane, QueuedRequest};
+pub(crate) use txn_verification::VerifyRequest;
 
 use crate::Options;
 use crate::endpoint::Endpoint;
@@ -96,12 +96,12 @@ use throttle::Throttle;
 /// Longest time until the controllers let a broker serve clients that has read the metadata.
 const SERVE_TIME: Duration = Duration::from_secs(30);
 /// A start looks this often whether what it waits for is there.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Longest time for the controllers to have other brokers lead what this one leads, when it leaves.
 const LEAVE_TIME: Duration = Duration::from_secs(60);
 
-/// A registered broker. Its threads end with [`Member::end`].
-pub(crate) struct Member {
+/// A registered broker. Its threads end with [`ClusterBroker::end`].
+pub(crate) struct ClusterBroker {
     pub(crate) node: Arc<Node>,
     /// The partitions that this broker has.
     pub(crate) replicas: Arc<Replicas>,
@@ -118,7 +118,7 @@ pub(crate) struct Member {
     running: Running,
 }
 
-impl Member {
+impl ClusterBroker {
     /// Registers with the controllers, and reads the metadata. Returns when the broker can answer clients. `None` if the options name no
     /// cluster. `told` gets what administrators have set in the cluster.
     ///
@@ -130,7 +130,7 @@ impl Member {
         endpoints: &[Arc<Endpoint>],
         (threads, disk): (&Threads, &Arc<Pool>),
         told: impl Fn(&Policies) + Send + 'static,
-    ) -> Result<Option<Member>, Error> {
+    ) -> Result<Option<ClusterBroker>, Error> {
         let Some(membership) = &options.membership else { return Ok(None) };
         let node = Arc::new(Node::read(&options.dir, options.node_id)?);
         let dirs = Dir::read_all(&node, engines, membership)?;
@@ -189,7 +189,7 @@ impl Member {
             [start("loglane-forward")?, start("loglane-leaders")?];
         running.add(one);
         running.add(other);
-        let member = Member {
+        let member = ClusterBroker {
             node,
             replicas,
             sender: InterBrokerSender::new(&replication, threads),
@@ -232,7 +232,7 @@ impl Member {
         self.replicas.keep_deadlines(timers);
         self.give_roles(changed)?;
         let Running { heart, end, .. } = &self.running;
-        while !self.replicas.has_applied_once() && !end.pause(LOOK_EVERY) {}
+        while !self.replicas.has_applied_once() && !end.pause(POLL_INTERVAL) {}
         let until = runtime::now() + SERVE_TIME;
         let is_known = || {
             let image = self.image();
@@ -241,7 +241,7 @@ impl Member {
         let mut is_served = heart.wait(Wish::Serve, SERVE_TIME);
         // The answer to a heartbeat may come before the record that it is about.
         while is_served && !is_known() {
-            is_served = runtime::now() < until && !end.pause(LOOK_EVERY);
+            is_served = runtime::now() < until && !end.pause(POLL_INTERVAL);
         }
         match is_served {
             true => Ok(()),
@@ -302,7 +302,7 @@ fn security(outgoing: &Outgoing) -> Result<ClientSecurity, Error> {
     Ok(ClientSecurity { tls: outgoing.tls()?, login: outgoing.login.clone() })
 }
 
-impl Drop for Member {
+impl Drop for ClusterBroker {
     fn drop(&mut self) {
         self.end();
     }

@@ -8,7 +8,7 @@ use super::forward::Forwarder;
 use super::heart::{Beats, Heart, Wish};
 use super::log::{Applied, Log};
 use super::registration::register;
-use super::{End, Fault, Follower, Node};
+use super::{End, Fault, MetadataListener, Node};
 use crate::Error;
 use crate::configs::Membership;
 use crate::security::Principal;
@@ -140,7 +140,7 @@ impl Notes {
     }
 }
 
-impl Follower for Notes {
+impl MetadataListener for Notes {
     fn begin_snapshot(&mut self) {
         self.say("snapshot".to_owned());
     }

@@ -12,9 +12,9 @@
 #![allow(clippy::disallowed_methods, reason = "the simulation has no monitor")]
 
 mod http;
-mod look;
 mod page;
 mod prometheus;
+mod snapshot;
 mod topic_page;
 
 pub use prometheus::metrics;
@@ -24,8 +24,8 @@ use crate::net::Loops;
 use crate::runtime::JoinHandle;
 use crate::threads::Threads;
 use http::{Request, Response, Status};
-use look::{KEEP_EVERY, Watch};
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
+use snapshot::{KEEP_EVERY, Watch};
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;

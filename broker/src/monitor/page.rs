@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::http::{Response, Status};
-use super::look::{Look, Watch};
+use super::snapshot::{Snapshot, Watch};
 use Head::{Number, Text};
 use loglane::Uuid;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -100,7 +100,7 @@ pub(super) fn overview(watch: &Watch, query: &str) -> Response {
     response
 }
 
-fn now(look: &Look) -> Markup {
+fn now(look: &Snapshot) -> Markup {
     let (rates, totals) = (look.rates(), &look.totals);
     let rate = |rate: Option<f64>, text: fn(f64) -> String| rate.map_or("–".to_owned(), text);
     let disk = look
@@ -123,7 +123,7 @@ fn now(look: &Look) -> Markup {
     }
 }
 
-fn topics(look: &Look) -> Markup {
+fn topics(look: &Snapshot) -> Markup {
     let rows = html! {
         @for (name, topic) in look.topics.iter().take(ROWS_MAX) {
             tr {
@@ -140,7 +140,7 @@ fn topics(look: &Look) -> Markup {
     }
 }
 
-fn groups(look: &Look) -> Markup {
+fn groups(look: &Snapshot) -> Markup {
     let mut lags: Vec<_> = look.lags.iter().collect();
     lags.sort_by_key(|(_, lag)| std::cmp::Reverse(**lag));
     let rows = html! {
@@ -154,7 +154,7 @@ fn groups(look: &Look) -> Markup {
     }
 }
 
-fn queues(look: &Look) -> Markup {
+fn queues(look: &Snapshot) -> Markup {
     let rows = html! {
         @for ((group, topic), counts) in look.queues.iter().take(ROWS_MAX) {
             tr { th scope="row" { (short(group)) } td.text { (topic) } @for count in counts { td { (count) } } }
@@ -173,7 +173,7 @@ fn queues(look: &Look) -> Markup {
     }
 }
 
-fn requests(look: &Look) -> Markup {
+fn requests(look: &Snapshot) -> Markup {
     let errors = |api: &str| -> u64 {
         let all = look.totals.errors.iter().filter(|((of, _), _)| of == api);
         all.map(|(_, count)| count).sum()
@@ -190,7 +190,7 @@ fn requests(look: &Look) -> Markup {
     )
 }
 
-fn events(look: &Look) -> Markup {
+fn events(look: &Snapshot) -> Markup {
     let rows = html! {
         @for event in &look.latest {
             tr {

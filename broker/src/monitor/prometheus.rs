@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::look::Look;
+use super::snapshot::Snapshot;
 use loglane_protocol::ResponseError;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 pub(super) const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
 
-pub(super) fn text(look: &Arc<Look>) -> Result<String, fmt::Error> {
+pub(super) fn text(look: &Arc<Snapshot>) -> Result<String, fmt::Error> {
     let mut registry = Registry::with_prefix("loglane");
     registry.register_collector(Box::new(Metrics(Arc::clone(look))));
     let mut text = String::new();
@@ -24,14 +24,14 @@ pub(super) fn text(look: &Arc<Look>) -> Result<String, fmt::Error> {
 }
 
 #[derive(Debug)]
-struct Metrics(Arc<Look>);
+struct Metrics(Arc<Snapshot>);
 
 struct Metric {
     name: &'static str,
     unit: Option<Unit>,
     kind: MetricType,
     help: &'static str,
-    samples: for<'a> fn(&'a Look) -> Samples<'a>,
+    samples: for<'a> fn(&'a Snapshot) -> Samples<'a>,
 }
 
 type Labels<'a> = Vec<(&'static str, Cow<'a, str>)>;
@@ -43,7 +43,7 @@ enum Samples<'a> {
     Times(&'a [(f64, u64)], f64),
 }
 
-fn queues(look: &Look, place: usize) -> Samples<'_> {
+fn queues(look: &Snapshot, place: usize) -> Samples<'_> {
     let all = look.queues.iter().filter_map(|((group, topic), counts)| {
         Some((vec![("group", group.into()), ("topic", topic.into())], *counts.get(place)?))
     });
@@ -55,7 +55,7 @@ const fn metric(
     unit: Option<Unit>,
     kind: MetricType,
     help: &'static str,
-    samples: for<'a> fn(&'a Look) -> Samples<'a>,
+    samples: for<'a> fn(&'a Snapshot) -> Samples<'a>,
 ) -> Metric {
     Metric { name, unit, kind, help, samples }
 }
@@ -141,7 +141,7 @@ impl Collector for Metrics {
 }
 
 impl Metric {
-    fn write(&self, look: &Look, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    fn write(&self, look: &Snapshot, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let mut encoder =
             encoder.encode_descriptor(self.name, self.help, self.unit.as_ref(), self.kind)?;
         let is_counter = matches!(self.kind, Counter);

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use crate::cluster::Marking;
+use crate::cluster::TxnMarkerRequest;
 use crate::context::Context;
 use crate::gather::Gather;
 use crate::groups::Groups;
@@ -25,10 +25,10 @@ pub(crate) enum MarkerOrigin {
 pub(crate) fn write_marker(
     context: &Context,
     groups: &Arc<Groups>,
-    marking: Marking,
+    marking: TxnMarkerRequest,
     origin: MarkerOrigin,
 ) {
-    let Marking { marker, partitions, then } = marking;
+    let TxnMarkerRequest { marker, partitions, then } = marking;
     let all = Gather::new(partitions.len(), then);
     for (index, (name, partition)) in partitions.into_iter().enumerate() {
         let Some(topic) = context.topics.by_name(&name) else {

@@ -9,7 +9,7 @@
 use super::log::{ShardContext, TransactionPartition};
 use super::marker_writer::{MarkerOrigin, write_marker};
 use super::transaction::{Producer, Transaction, TransactionState};
-use crate::cluster::Marking;
+use crate::cluster::TxnMarkerRequest;
 use crate::context::Context;
 use crate::coordinator::WriteOutcome;
 use crate::gather::Gather;
@@ -145,7 +145,7 @@ impl PendingCompletion {
             let (marker, partitions, this) =
                 (self.marker(), partitions.collect(), Arc::clone(self));
             let then = Box::new(move |answers| this.sent(targets, answers));
-            let marking = Marking { marker, partitions, then };
+            let marking = TxnMarkerRequest { marker, partitions, then };
             match &self.context.member {
                 Some(member) => member.sender.send(leader, marking),
                 // A single broker has no connection to itself.

@@ -4,7 +4,7 @@
 #![forbid(unsafe_code)]
 
 use super::{EPOCH_FOR_EACH, Partitions, Producer, Transactions};
-use crate::cluster::{Entrant, Question, Replica};
+use crate::cluster::{Replica, TxnProducer, VerifyRequest};
 use crate::coordinator::coordinator_of;
 use crate::internal::TRANSACTIONS;
 use crate::runtime;
@@ -20,13 +20,14 @@ impl Transactions {
     pub(crate) fn admit(
         self: &Arc<Transactions>,
         id: &TransactionalId,
-        entrants: Vec<(Arc<Replica>, Entrant, Admitted)>,
+        entrants: Vec<(Arc<Replica>, TxnProducer, Admitted)>,
     ) {
         let asked = entrants.into_iter().filter_map(|(replica, entrant, then)| {
             replica.guards.enter(&entrant, then).map(|number| (replica, entrant, number))
         });
         let asked: Vec<_> = asked.collect();
-        let Some(&(_, Entrant { producer_id, producer_epoch, counts_on, .. }, _)) = asked.first()
+        let Some(&(_, TxnProducer { producer_id, producer_epoch, counts_on, .. }, _)) =
+            asked.first()
         else {
             return;
         };
@@ -38,8 +39,15 @@ impl Transactions {
             }
         };
         let (adds, then, since) = (!counts_on, Box::new(then), runtime::now());
-        let question =
-            Question { id: id.clone(), producer_id, producer_epoch, adds, partitions, then, since };
+        let question = VerifyRequest {
+            id: id.clone(),
+            producer_id,
+            producer_epoch,
+            adds,
+            partitions,
+            then,
+            since,
+        };
         let Some(member) = &self.context.member else { return self.verify_here(question) };
         match coordinator_of(&self.context.image(), TRANSACTIONS, id) {
             Some(coordinator) => member.sender.send(coordinator, question),
@@ -48,9 +56,10 @@ impl Transactions {
     }
 
     /// Answers as AddPartitionsToTxn would. A single broker has no connection to itself.
-    fn verify_here(self: &Arc<Transactions>, question: Question) {
-        let Question { id, producer_id, producer_epoch, adds, partitions: asked, then, .. } =
-            question;
+    fn verify_here(self: &Arc<Transactions>, question: VerifyRequest) {
+        let VerifyRequest {
+            id, producer_id, producer_epoch, adds, partitions: asked, then, ..
+        } = question;
         let mut partitions = Partitions::new();
         for (topic, number) in &asked {
             partitions.entry(topic.to_string()).or_default().insert(*number);

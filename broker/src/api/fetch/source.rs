@@ -92,7 +92,7 @@ impl Reader {
                 if diverging_epoch.is_none() {
                     replica.fetched(*id, *epoch, wanted.log_start, from)?;
                 }
-                is_throttled = !replica.is_in_sync(*id) && broker.replicas.is_throttled(replica);
+                is_throttled = !replica.is_in_isr(*id) && broker.replicas.is_throttled(replica);
             }
             Reader::Consumer { rack, .. } if rack.is_empty() => {}
             Reader::Consumer { rack, .. } => preferred_replica = replica.follower_in(rack, from),

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::{Arc, Broker, Request, RequestedOffset, Responder, Unreadable, may_commit, new_offset};
-use crate::cluster::Entrant;
+use crate::cluster::TxnProducer;
 use crate::groups::{Committed, Committer, NewOffset, Prepared, Stale};
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
@@ -96,7 +96,7 @@ fn commit(
             Err(code) => prepared.refuse(code, done),
         }
     };
-    let entrant = Entrant {
+    let entrant = TxnProducer {
         producer_id: producer.id,
         producer_epoch: producer.epoch,
         leader_epoch: leader.epoch(),

@@ -5,7 +5,7 @@
 
 use super::{Batch, PendingProduce, SequenceMode, append};
 use crate::broker::Broker;
-use crate::cluster::Entrant;
+use crate::cluster::TxnProducer;
 use crate::transactions::{Admitted, Producer};
 use loglane::format::BatchHeader;
 use loglane_protocol::ResponseError as Code;
@@ -50,7 +50,7 @@ pub(super) fn append_all(
     let mut entrants = Vec::new();
     for batch in batches {
         let header = batch.data.records.as_ref().and_then(|all| BatchHeader::read(all).ok());
-        let entrant = Entrant {
+        let entrant = TxnProducer {
             producer_id: producer.id,
             producer_epoch: producer.epoch,
             leader_epoch: batch.leader.epoch(),

@@ -6,13 +6,13 @@ use super::*;
 use crate::Options;
 use crate::cluster::Dir;
 use crate::cluster::connection::ClientSecurity;
+use crate::cluster::dir_assignments::Assign;
 use crate::cluster::image::{self, tests as records};
-use crate::cluster::placing::Assign;
 use crate::cluster::replicas::{Ask, Replicas};
 use crate::cluster::tests::{batch, controller, node, written};
 use crate::cluster::throttle::Throttle;
 use crate::cluster::{End, Published};
-use crate::cluster::{Follower, LastRun, connection::Address};
+use crate::cluster::{LastRun, MetadataListener, connection::Address};
 use bytes::Bytes;
 use loglane::{Config, Engine, HighWatermark, Offset};
 use loglane_protocol::messages::fetch_response::{

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::Image;
-use crate::cluster::{Fault, Follower};
+use crate::cluster::{Fault, MetadataListener};
 use crate::metadata::Policies;
 use crate::sync::{Condvar, Mutex};
 use arc_swap::ArcSwap;
@@ -112,7 +112,7 @@ impl<F> Loader<F> {
     }
 }
 
-impl<F: Fn(&Policies) + Send> Follower for Loader<F> {
+impl<F: Fn(&Policies) + Send> MetadataListener for Loader<F> {
     fn begin_snapshot(&mut self) {
         self.snapshot = Some(Building::default());
     }

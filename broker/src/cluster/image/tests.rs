@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::{Image, Published, new};
-use crate::cluster::{Fault, Follower};
+use crate::cluster::{Fault, MetadataListener};
 use crate::metadata::Policies;
 use bytes::{Bytes, BytesMut};
 use loglane::Uuid;
@@ -22,7 +22,7 @@ const DIRECTORY: Uuid = Uuid::from_u128(1000);
 /// Takes records, and gives images.
 struct Log {
     published: Arc<Published>,
-    follower: Box<dyn Follower>,
+    follower: Box<dyn MetadataListener>,
     end: i64,
     /// How many settings there were each time when they were new.
     told: Receiver<usize>,
@@ -135,7 +135,7 @@ fn partitions_keep_what_a_change_leaves_out_and_elections_raise_the_epoch() {
     let after = log.image();
     let look = |image: &Image| {
         let partition = &image.topics.by_name("orders").unwrap().partitions[&0];
-        let counts = [&partition.replicas, &partition.in_sync, &partition.eligible].map(Vec::len);
+        let counts = [&partition.replicas, &partition.isr, &partition.eligible].map(Vec::len);
         (partition.leader.0, partition.leader_epoch, counts)
     };
     assert_eq!(look(&before), (1, 0, [3, 3, 0]), "an image does not change");

@@ -42,7 +42,7 @@ pub(crate) struct Partition {
     pub(crate) replicas: Vec<BrokerId>,
     /// The log directory of each replica.
     directories: Vec<Uuid>,
-    pub(crate) in_sync: Vec<BrokerId>,
+    pub(crate) isr: Vec<BrokerId>,
     /// −1 if there is none.
     pub(crate) leader: BrokerId,
     pub(crate) leader_epoch: i32,
@@ -212,7 +212,7 @@ impl Partition {
         Partition {
             replicas: record.replicas,
             directories: record.directories,
-            in_sync: record.isr.into_iter().map(BrokerId).collect(),
+            isr: record.isr.into_iter().map(BrokerId).collect(),
             leader: record.leader,
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,
@@ -230,7 +230,7 @@ impl Partition {
         }
         set(&mut self.replicas, record.replicas);
         set(&mut self.directories, record.directories);
-        set(&mut self.in_sync, record.isr);
+        set(&mut self.isr, record.isr);
         set(&mut self.eligible, record.eligible_leader_replicas);
         set(&mut self.last_known_eligible, record.last_known_elr);
         // An election has a new epoch, also if it elects the same leader again.

@@ -19,7 +19,7 @@ mod tail;
 use super::client::Backoff;
 use super::connection::{Address, Connection};
 use super::controllers::Controllers;
-use super::{Fault, Follower, Node};
+use super::{Fault, MetadataListener, Node};
 use crate::runtime;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
@@ -69,7 +69,7 @@ pub(crate) struct Log<F> {
     connection: Option<Connection>,
 }
 
-impl<F: Follower> Log<F> {
+impl<F: MetadataListener> Log<F> {
     pub(crate) fn new(
         node: &Arc<Node>,
         controllers: &Arc<Controllers>,

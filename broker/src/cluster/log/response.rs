@@ -4,7 +4,7 @@
 
 use crate::cluster::connection::Address;
 use crate::cluster::controllers::{Controllers, Leader};
-use crate::cluster::{Fault, Follower, Node};
+use crate::cluster::{Fault, MetadataListener, Node};
 use bytes::Bytes;
 use loglane::format::{Batch, ControlType};
 use loglane_protocol::ResponseError as Code;
@@ -79,7 +79,7 @@ pub(super) fn said(
 }
 
 /// Hands on what a batch says. Its size and its checksum were right before.
-pub(super) fn hand_on(follower: &mut impl Follower, bytes: &Bytes) -> Result<(), Fault> {
+pub(super) fn hand_on(follower: &mut impl MetadataListener, bytes: &Bytes) -> Result<(), Fault> {
     let wrong =
         |why: &dyn std::fmt::Display| Fault(format!("the metadata log cannot be read: {why}"));
     let batch = Batch::check(bytes).map_err(|why| wrong(&why))?;

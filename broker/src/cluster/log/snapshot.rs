@@ -4,7 +4,7 @@
 
 use super::response::{BYTES_MAX, Trouble, hand_on};
 use super::tail::Position;
-use crate::cluster::{Follower, Node};
+use crate::cluster::{MetadataListener, Node};
 use bytes::{Buf, BytesMut};
 use loglane::CLUSTER_METADATA_TOPIC;
 use loglane::format::{BatchFault, Batches};
@@ -57,7 +57,7 @@ impl Snapshot<'_> {
     pub(super) fn take(
         &mut self,
         response: FetchSnapshotResponse,
-        follower: &mut impl Follower,
+        follower: &mut impl MetadataListener,
     ) -> Result<(), Trouble> {
         let mut partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
         let piece = partitions.next().ok_or_else(|| {

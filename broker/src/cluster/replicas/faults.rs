@@ -6,12 +6,12 @@ use super::health::Health;
 use super::standing::Standing;
 use super::*;
 use crate::cluster::connection::{Address, ClientSecurity};
+use crate::cluster::dir_assignments::Assign;
 use crate::cluster::fetchers::Fetchers;
 use crate::cluster::image::{self, LOST, tests as records};
-use crate::cluster::placing::Assign;
 use crate::cluster::replication::Replication;
 use crate::cluster::tests::{batch, controller, node, written};
-use crate::cluster::{End, Follower, LastRun};
+use crate::cluster::{End, LastRun, MetadataListener};
 use crate::sync::Mutex;
 use crate::threads::Threads;
 use crate::{Options, runtime};
@@ -122,7 +122,7 @@ fn cluster((host, port): Address) -> Vec<MetadataRecord> {
 struct Broker {
     replicas: Arc<Replicas>,
     previous_epoch: Option<i64>,
-    metadata: (Box<dyn Follower>, i64),
+    metadata: (Box<dyn MetadataListener>, i64),
     /// The directories that it asks the controller to assign the replica to.
     assigned: Receiver<Uuid>,
     altered: Receiver<AlterPartitionRequest>,

@@ -90,11 +90,11 @@ impl Replicas {
         // The engine finds partitions by name, and there may be another topic of this name by now.
         let exists = || {
             let named =
-                self.neighbours.image.read(|image| Some(image.topics.by_name(&topic.name)?.key));
+                self.context.image.read(|image| Some(image.topics.by_name(&topic.name)?.key));
             (named == Some(topic.key)).then_some(()).ok_or(Code::UnknownTopicOrPartition)
         };
         exists()?;
-        let replica = Replica::open_sole(topic, number, dir, &self.neighbours);
+        let replica = Replica::open_sole(topic, number, dir, &self.context);
         let replica = Arc::new(replica.map_err(|error| code_of(&error))?);
         // A topic leaves the image before its replicas are forgotten.
         let mut all = self.all.write();
@@ -140,7 +140,7 @@ impl Replicas {
         &self,
         asked: impl Iterator<Item = (&'n str, impl Iterator<Item = i32>)>,
     ) -> Vec<(Arc<Topic>, i32)> {
-        let (image, mut closed) = (self.neighbours.image.load(), Vec::new());
+        let (image, mut closed) = (self.context.image.load(), Vec::new());
         for (name, numbers) in asked {
             let Some(topic) = image.topics.by_name(name) else { continue };
             let hosted = self.of(topic);

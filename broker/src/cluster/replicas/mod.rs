@@ -12,10 +12,10 @@
 //! |---|---|
 //! | `replica.rs` | one replica, and its locks |
 //! | `hosted.rs`, `opening.rs` | how requests get a replica, and how they wait while its log is opened |
-//! | `leading.rs` | what a leader knows of the other replicas |
-//! | `waiting.rs` | requests that wait for them |
-//! | `admission.rs` | producers of transactions that their coordinator has let in |
-//! | `asking.rs` | asks the controller who is to be in sync |
+//! | `leader_state.rs` | what a leader knows of the other replicas |
+//! | `purgatory.rs` | requests that wait for them |
+//! | `verification_guards.rs` | producers of transactions that their coordinator has let in |
+//! | `alter_partition.rs` | asks the controller who is to be in sync |
 //! | `roles.rs` | makes, leads, follows and deletes replicas as the metadata says |
 //! | `logs.rs` | finds and makes their logs, and renames strays |
 //! | `standing.rs`, `health.rs` | the rules for a replica with damage, a short log or a full disk |
@@ -23,28 +23,28 @@
 
 #![forbid(unsafe_code)]
 
-mod admission;
-mod asking;
+mod alter_partition;
 #[cfg(test)]
 mod faults;
 mod health;
 mod hosted;
-mod leading;
+mod leader_state;
 mod logs;
 mod opening;
+mod purgatory;
 mod repair;
 mod replica;
 mod roles;
 mod standing;
 #[cfg(test)]
 mod tests;
-mod waiting;
+mod verification_guards;
 mod watch;
 
-pub(crate) use admission::Entrant;
-pub(crate) use asking::Ask;
+pub(crate) use alter_partition::Ask;
 pub(crate) use health::{AtDamage, FetchMode, LogEnd};
 pub(crate) use replica::Replica;
+pub(crate) use verification_guards::TxnProducer;
 
 use super::image::Topic;
 use super::throttle::Throttle;
@@ -55,7 +55,7 @@ use crate::jobs::Jobs;
 use crate::pool::Pool;
 use crate::runtime;
 use crate::sync::RwLock;
-use asking::Neighbours;
+use alter_partition::ReplicaContext;
 use loglane::{Engine, Uuid};
 use loglane_protocol::messages::BrokerId;
 use opening::Openings;
@@ -89,7 +89,7 @@ pub(crate) struct Replicas {
     lag_max: Duration,
     /// What topics have without settings of their own.
     defaults: Defaults,
-    neighbours: Arc<Neighbours>,
+    context: Arc<ReplicaContext>,
     all: RwLock<Table>,
     /// No other broker has a replica, and none ever will.
     is_sole: bool,
@@ -142,7 +142,7 @@ impl Replicas {
             dirs,
             lag_max: Duration::ZERO,
             defaults: Defaults::default(),
-            neighbours: Arc::new(Neighbours { me, image, controller, next: Default::default() }),
+            context: Arc::new(ReplicaContext { me, image, controller, next: Default::default() }),
             all: RwLock::default(),
             is_sole: false,
             disk: Arc::clone(disk),
@@ -172,18 +172,18 @@ impl Replicas {
 
     fn tick(&self) {
         let now = runtime::now();
-        self.all().iter().for_each(|replica| replica.look(now));
+        self.all().iter().for_each(|replica| replica.tick(now));
     }
 
     /// This broker, with the epoch of its registration.
     pub(super) fn me(&self) -> (BrokerId, i64) {
-        self.neighbours.me
+        self.context.me
     }
 
     /// Fails all requests that wait for other replicas, since the broker stops.
     pub(super) fn end(&self) {
         self.all().iter().for_each(|replica| replica.leave());
-        *self.neighbours.next.lock() = None;
+        *self.context.next.lock() = None;
     }
 
     /// A number that rises whenever a replica may have got another role.
@@ -221,12 +221,12 @@ impl Replicas {
 
     /// Whether administrators have limited how fast others copy a replica that are not in sync.
     pub(crate) fn is_throttled(&self, replica: &Replica) -> bool {
-        self.throttle.is_for(&self.neighbours.image.load(), &replica.topic, replica.number)
+        self.throttle.is_for(&self.context.image.load(), &replica.topic, replica.number)
     }
 
     /// Whether these bytes of slowed replicas may go out now. If so, they count.
     pub(crate) fn may_send(&self, bytes: u64) -> bool {
-        let may_send = !self.throttle.is_used_up(&self.neighbours.image.load());
+        let may_send = !self.throttle.is_used_up(&self.context.image.load());
         if may_send {
             self.throttle.use_up(usize::try_from(bytes).unwrap_or(usize::MAX));
         }

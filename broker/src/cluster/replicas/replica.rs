@@ -8,11 +8,11 @@
 
 #![forbid(unsafe_code)]
 
-use super::admission::Guards;
-use super::asking::{Neighbours, ask};
+use super::alter_partition::{ReplicaContext, ask};
 use super::health::Health;
-use super::leading::{Answered, Assignment, Fetched, Leading, Wanted};
-use super::waiting::{Then, Waiting};
+use super::leader_state::{Answered, Assignment, Fetched, IsrProposal, LeaderState};
+use super::purgatory::{Purgatory, Then};
+use super::verification_guards::VerificationGuards;
 use crate::cluster::Dir;
 use crate::cluster::image::Topic;
 use crate::runtime;
@@ -30,9 +30,9 @@ pub(crate) struct Replica {
     pub(crate) number: i32,
     pub(crate) log: Partition,
     pub(crate) dir: Arc<Dir>,
-    pub(super) neighbours: Arc<Neighbours>,
+    pub(super) context: Arc<ReplicaContext>,
     /// The producers that may append records of a transaction.
-    pub(crate) guards: Guards,
+    pub(crate) guards: VerificationGuards,
     /// The leader epoch of a sole replica, which never changes.
     sole_epoch: Option<i32>,
     /// It is made when it is first needed, so that sole replicas take no memory for it.
@@ -42,22 +42,22 @@ pub(crate) struct Replica {
 #[derive(Default)]
 struct Replication {
     changing: Mutex<()>,
-    state: Mutex<State>,
+    state: Mutex<ReplicaState>,
     health: Mutex<Health>,
 }
 
 #[derive(Default)]
-struct State {
+struct ReplicaState {
     role: Role,
     /// Producers that wait until their records are committed.
-    waiting: Waiting,
+    waiting: Purgatory,
     /// Administrators who wait until the followers have deleted records.
-    deleting: Waiting,
+    deleting: Purgatory,
     /// The controller did not answer, and is to be asked again.
     asks_again: bool,
 }
 
-impl State {
+impl ReplicaState {
     /// Takes all requests that wait for followers, since this broker does not lead any more.
     fn take_waiting(&mut self) -> Vec<Then> {
         self.waiting.take_all().into_iter().chain(self.deleting.take_all()).collect()
@@ -73,7 +73,7 @@ enum Role {
     Following {
         epoch: i32,
     },
-    Leading(Leading),
+    Leading(LeaderState),
     /// The topic is deleted, or the replica is elsewhere now.
     Gone,
 }
@@ -108,14 +108,14 @@ fn check_epoch(epoch: i32, asked: i32) -> Result<i32, Code> {
 
 /// What a change of the state brings for others. They are told when the lock is free.
 #[derive(Default)]
-struct News {
-    committed: Option<i64>,
+struct Effects {
+    high_watermark: Option<i64>,
     /// Requests that have waited, with their results.
     answers: Vec<(Then, Result<(), Code>)>,
-    wanted: Option<Wanted>,
+    wanted: Option<IsrProposal>,
 }
 
-impl News {
+impl Effects {
     fn answer(&mut self, all: Vec<Then>, with: Result<(), Code>) {
         self.answers.extend(all.into_iter().map(|then| (then, with)));
     }
@@ -128,11 +128,11 @@ impl Replica {
         number: i32,
         log: Partition,
         dir: Arc<Dir>,
-        neighbours: &Arc<Neighbours>,
+        context: &Arc<ReplicaContext>,
     ) -> Replica {
-        let neighbours = Arc::clone(neighbours);
+        let context = Arc::clone(context);
         let (guards, sole_epoch, replication) = Default::default();
-        Replica { topic, topic_id, number, log, dir, neighbours, guards, sole_epoch, replication }
+        Replica { topic, topic_id, number, log, dir, context, guards, sole_epoch, replication }
     }
 
     /// Opens the only replica of a partition. It goes on in the last leader epoch of its log.
@@ -140,7 +140,7 @@ impl Replica {
         topic: &Topic,
         number: i32,
         dir: Arc<Dir>,
-        neighbours: &Arc<Neighbours>,
+        context: &Arc<ReplicaContext>,
     ) -> loglane::Result<Replica> {
         let log = dir.engine.partition(&topic.name, number.unsigned_abs())?;
         // Consumers may see only what is on disk. That holds for records of an earlier start too.
@@ -149,7 +149,7 @@ impl Replica {
         }
         log.set_high_watermark(log.durable_offset());
         let sole_epoch = Some(log.leader_epoch().map_or(0, |epoch| epoch.0));
-        let replica = Replica::new(topic.name.clone(), topic.key, number, log, dir, neighbours);
+        let replica = Replica::new(topic.name.clone(), topic.key, number, log, dir, context);
         Ok(Replica { sole_epoch, ..replica })
     }
 
@@ -162,7 +162,7 @@ impl Replica {
         self.replication.get_or_init(Box::default)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ReplicaState> {
         self.replication().state.lock()
     }
 
@@ -205,13 +205,13 @@ impl Replica {
 
     /// The follower in this rack that can serve a consumer from this offset on. There is none if this broker is in the rack itself.
     pub(crate) fn follower_in(&self, rack: &str, offset: i64) -> Option<BrokerId> {
-        let image = self.neighbours.image.load();
+        let image = self.context.image.load();
         let is_near = |id| {
             let node = image.nodes.get(&id).filter(|node| !node.is_fenced);
             node.is_some_and(|node| node.rack.as_deref() == Some(rack))
         };
         match &self.state().role {
-            Role::Leading(leading) if !is_near(self.neighbours.me.0) => {
+            Role::Leading(leading) if !is_near(self.context.me.0) => {
                 leading.nearest(offset, is_near)
             }
             _ => None,
@@ -247,18 +247,18 @@ impl Replica {
         }
         let then: Then = Box::new(then);
         let mut state = self.state();
-        let mut news = News::default();
+        let mut effects = Effects::default();
         match (&state.role, until) {
             (Role::Leading(leading), Some(until)) if leading.epoch() == epoch.0 => {
                 state.waiting.add(end, until, then);
             }
             // Another leader may have cut them off.
-            (_, Some(_)) => news.answers.push((then, Err(Code::NotLeaderOrFollower))),
-            (_, None) => news.answers.push((then, Ok(()))),
+            (_, Some(_)) => effects.answers.push((then, Err(Code::NotLeaderOrFollower))),
+            (_, None) => effects.answers.push((then, Ok(()))),
         }
-        self.settle(&mut state, &mut news);
+        self.settle(&mut state, &mut effects);
         drop(state);
-        self.tell(news);
+        self.apply(effects);
     }
 
     /// The records below `start` are deleted here. Calls `then` when all followers at work have deleted them too, or at the time `until`.
@@ -267,14 +267,14 @@ impl Replica {
             return then(Ok(()));
         }
         let mut state = self.state();
-        let mut news = News::default();
+        let mut effects = Effects::default();
         match state.role {
             Role::Leading(_) => state.deleting.add(start, until, then),
-            _ => news.answers.push((then, Err(Code::NotLeaderOrFollower))),
+            _ => effects.answers.push((then, Err(Code::NotLeaderOrFollower))),
         }
-        self.settle(&mut state, &mut news);
+        self.settle(&mut state, &mut effects);
         drop(state);
-        self.tell(news);
+        self.apply(effects);
     }
 
     /// A follower fetches from this offset on, so it has everything below. Its log begins at `start`.
@@ -294,23 +294,23 @@ impl Replica {
             // It is told when it reads.
             return Ok(());
         }
-        let may_join = self.neighbours.may_join(by, broker_epoch);
+        let may_join = self.context.may_join(by, broker_epoch);
         let mut state = self.state();
         let Role::Leading(leading) = &mut state.role else {
             return Err(Code::NotLeaderOrFollower);
         };
         let now = runtime::now();
         leading.fetched(&Fetched { by, broker_epoch, may_join, offset, start, log_end, now })?;
-        let mut news = News::default();
-        self.settle(&mut state, &mut news);
+        let mut effects = Effects::default();
+        self.settle(&mut state, &mut effects);
         drop(state);
-        self.tell(news);
+        self.apply(effects);
         Ok(())
     }
 
     /// Whether a follower is in sync, as far as the controller has told.
-    pub(crate) fn is_in_sync(&self, id: BrokerId) -> bool {
-        matches!(&self.state().role, Role::Leading(leading) if leading.is_in_sync(id))
+    pub(crate) fn is_in_isr(&self, id: BrokerId) -> bool {
+        matches!(&self.state().role, Role::Leading(leading) if leading.is_in_isr(id))
     }
 
     /// The epoch in which this broker leads a replicated partition, and the offset at which it began.
@@ -348,38 +348,38 @@ impl Replica {
     }
 
     /// What is due after a while: producers that have waited too long, followers that do not keep up, requests that were not answered.
-    pub(super) fn look(self: &Arc<Replica>, now: Instant) {
+    pub(super) fn tick(self: &Arc<Replica>, now: Instant) {
         let mut state = self.state();
-        let mut news = News::default();
+        let mut effects = Effects::default();
         if let Role::Leading(leading) = &mut state.role {
             self.know_brokers(leading);
         }
-        self.settle(&mut state, &mut news);
-        news.answer(state.waiting.take_late(now), Err(Code::RequestTimedOut));
-        news.answer(state.deleting.take_late(now), Err(Code::RequestTimedOut));
+        self.settle(&mut state, &mut effects);
+        effects.answer(state.waiting.take_late(now), Err(Code::RequestTimedOut));
+        effects.answer(state.deleting.take_late(now), Err(Code::RequestTimedOut));
         if std::mem::take(&mut state.asks_again)
             && let Role::Leading(leading) = &state.role
         {
-            news.wanted = news.wanted.or_else(|| leading.wanted());
+            effects.wanted = effects.wanted.or_else(|| leading.wanted());
         }
         drop(state);
-        self.tell(news);
+        self.apply(effects);
     }
 
     /// Asks the controller for another ISR.
-    pub(super) fn propose(self: &Arc<Replica>, wanted: Wanted) {
+    pub(super) fn propose(self: &Arc<Replica>, wanted: IsrProposal) {
         let this = Arc::clone(self);
-        let outcome = Box::new(move |to: &Wanted, answer| this.answered(to, answer));
-        ask(&self.neighbours, (self.topic_id, self.number), wanted, outcome);
+        let outcome = Box::new(move |to: &IsrProposal, answer| this.answered(to, answer));
+        ask(&self.context, (self.topic_id, self.number), wanted, outcome);
     }
 
     /// The controller has answered. After an error it has to be asked again.
-    fn answered(self: &Arc<Replica>, to: &Wanted, answer: Result<Answered, Code>) {
+    fn answered(self: &Arc<Replica>, to: &IsrProposal, answer: Result<Answered, Code>) {
         let partition = self.log.name();
         match &answer {
-            Ok(Answered::Done { in_sync, .. }) => {
-                let in_sync: Vec<i32> = in_sync.iter().map(|id| id.0).collect();
-                tracing::info!(%partition, ?in_sync, "replicas that are in sync");
+            Ok(Answered::Done { isr, .. }) => {
+                let isr: Vec<i32> = isr.iter().map(|id| id.0).collect();
+                tracing::info!(%partition, ?isr, "replicas that are in sync");
             }
             Ok(Answered::Refused | Answered::Superseded) => {
                 tracing::debug!(%partition, wanted = ?to, "the controller has not changed who is in sync");
@@ -389,47 +389,51 @@ impl Replica {
             }
         }
         let mut state = self.state();
-        let State { role: Role::Leading(leading), asks_again, .. } = &mut *state else { return };
+        let ReplicaState { role: Role::Leading(leading), asks_again, .. } = &mut *state else {
+            return;
+        };
         match answer {
             Ok(answer) => leading.answered(to, answer),
             Err(_) => *asks_again = true,
         }
-        let mut news = News::default();
-        self.settle(&mut state, &mut news);
+        let mut effects = Effects::default();
+        self.settle(&mut state, &mut effects);
         drop(state);
-        self.tell(news);
+        self.apply(effects);
     }
 
-    fn know_brokers(&self, leading: &mut Leading) {
-        leading.know_brokers(|id, epoch| self.neighbours.may_join(id, epoch));
+    fn know_brokers(&self, leading: &mut LeaderState) {
+        leading.know_brokers(|id, epoch| self.context.may_join(id, epoch));
     }
 
     /// Draws the conclusions of a change.
-    fn settle(&self, state: &mut State, news: &mut News) {
-        let State { role: Role::Leading(leading), waiting, deleting, .. } = state else { return };
+    fn settle(&self, state: &mut ReplicaState, effects: &mut Effects) {
+        let ReplicaState { role: Role::Leading(leading), waiting, deleting, .. } = state else {
+            return;
+        };
         let now = runtime::now();
         let has_moved = leading.commit(self.log.durable_offset().0, now);
         let with = match leading.had_enough() {
             true => Ok(()),
             false => Err(Code::NotEnoughReplicasAfterAppend),
         };
-        news.answer(waiting.take_below(leading.committed()), with);
+        effects.answer(waiting.take_below(leading.high_watermark()), with);
         // The thread that has moved it may not have told the log yet, and a client that gets an answer must find its records.
-        if has_moved || !news.answers.is_empty() {
-            news.committed = Some(leading.committed());
+        if has_moved || !effects.answers.is_empty() {
+            effects.high_watermark = Some(leading.high_watermark());
         }
-        news.answer(deleting.take_below(leading.deleted()), Ok(()));
-        news.wanted = leading.ask(self.log.log_end_offset().0, now);
+        effects.answer(deleting.take_below(leading.deleted()), Ok(()));
+        effects.wanted = leading.ask(self.log.log_end_offset().0, now);
     }
 
-    fn tell(self: &Arc<Replica>, news: News) {
-        if let Some(committed) = news.committed {
-            self.log.set_high_watermark(Offset(committed));
+    fn apply(self: &Arc<Replica>, effects: Effects) {
+        if let Some(high_watermark) = effects.high_watermark {
+            self.log.set_high_watermark(Offset(high_watermark));
         }
-        for (then, with) in news.answers {
+        for (then, with) in effects.answers {
             then(with);
         }
-        if let Some(wanted) = news.wanted {
+        if let Some(wanted) = effects.wanted {
             self.propose(wanted);
         }
     }
@@ -440,7 +444,7 @@ impl Replica {
     /// If the epoch cannot be noted.
     pub(super) fn lead(self: &Arc<Replica>, now: Assignment) -> loglane::Result<()> {
         let _changing = self.replication().changing.lock();
-        let mut news = News::default();
+        let mut effects = Effects::default();
         let mut state = self.state();
         if state.role.epoch() > now.epoch {
             return Ok(());
@@ -456,16 +460,16 @@ impl Replica {
                 // What was copied last counts only when it is on disk.
                 self.log.flush()?;
                 let Offset(start) = self.log.begin_epoch(LeaderEpoch(now.epoch))?;
-                let me = self.neighbours.me;
-                let committed = self.log.high_watermark().0;
+                let me = self.context.me;
+                let high_watermark = self.log.high_watermark().0;
                 state = self.state();
-                state.role = Role::Leading(Leading::new(me, now, start, committed, at));
+                state.role = Role::Leading(LeaderState::new(me, now, start, high_watermark, at));
                 state.asks_again = false;
             }
         }
-        self.settle(&mut state, &mut news);
+        self.settle(&mut state, &mut effects);
         drop(state);
-        self.tell(news);
+        self.apply(effects);
         Ok(())
     }
 

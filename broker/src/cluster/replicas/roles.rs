@@ -3,14 +3,14 @@
 #![forbid(unsafe_code)]
 
 use super::health::Health;
-use super::leading::Assignment;
+use super::leader_state::Assignment;
 use super::logs::Logs;
 use super::standing::{Leader, Standing};
 use super::watch::{Key, Unserved, Watch};
 use super::{Ask, Replica, Replicas};
+use crate::cluster::dir_assignments::{Assign, DirAssignments};
 use crate::cluster::fetchers::Fetchers;
 use crate::cluster::image::{Partition, Topic};
-use crate::cluster::placing::{Assign, Placing};
 use crate::cluster::{Dir, End, Fault, Image, LastRun};
 use crate::collections::{HashMap, HashSet};
 use crate::configs::{Defaults, bring_in_line, min_in_sync};
@@ -23,7 +23,7 @@ use std::time::Duration;
 const TIERED: &str = "remote.storage.enable";
 
 /// Replicas are checked for faults this often when the metadata does not change.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Replicas {
     /// Gives replicas their roles until the member ends. The image has to be whole: what it does not have is not part of the cluster.
@@ -40,12 +40,12 @@ impl Replicas {
         mut applied: impl FnMut(&Arc<Image>),
     ) -> Result<(), Fault> {
         // There is one thread that does this.
-        let _ = self.neighbours.controller.set(ask);
-        let placing = Placing::new(self.me(), assign);
-        let (mut roles, mut seen) = (Roles::new(self, fetchers, placing, last_run), -1);
+        let _ = self.context.controller.set(ask);
+        let dir_assignments = DirAssignments::new(self.me(), assign);
+        let (mut roles, mut seen) = (Roles::new(self, fetchers, dir_assignments, last_run), -1);
         while !end.is_set() {
-            let pause = if roles.has_recovered() { Duration::ZERO } else { LOOK_EVERY };
-            let image = self.neighbours.image.wait_beyond(seen, pause);
+            let pause = if roles.has_recovered() { Duration::ZERO } else { POLL_INTERVAL };
+            let image = self.context.image.wait_beyond(seen, pause);
             if image.end_offset > seen || roles.is_due() {
                 seen = image.end_offset;
                 roles.apply(&image)?;
@@ -86,14 +86,14 @@ impl<'a> Roles<'a> {
     fn new(
         replicas: &'a Replicas,
         fetchers: &'a Fetchers,
-        placing: Placing,
+        dir_assignments: DirAssignments,
         last_run: LastRun,
     ) -> Roles<'a> {
         Roles {
             replicas,
             fetchers,
             logs: Logs::new(&replicas.dirs),
-            watch: Watch::new(replicas, placing),
+            watch: Watch::new(replicas, dir_assignments),
             has_noted_loss: last_run.is_suspect,
             last_run,
             before: None,
@@ -236,7 +236,7 @@ impl<'a> Roles<'a> {
         }
         let own = image.policies.of_topic(&topic.name);
         let is_tiered = own.get(TIERED).is_some_and(|on| on.trim().eq_ignore_ascii_case("true"));
-        let min_in_sync = min_in_sync(defaults, own);
+        let min_isr = min_in_sync(defaults, own);
         let mut result = Ok(());
         let (mut open, mut used) = (Vec::new(), HashSet::default());
         for (number, partition) in here {
@@ -259,7 +259,7 @@ impl<'a> Roles<'a> {
             result = result.and(bring_in_line(&dir.engine, defaults, &topic.name, &settings));
         }
         for (replica, partition) in open {
-            result = result.and(self.give_role(&replica, partition, min_in_sync, me));
+            result = result.and(self.give_role(&replica, partition, min_isr, me));
         }
         result
     }
@@ -281,7 +281,7 @@ impl<'a> Roles<'a> {
         &mut self,
         replica: &Arc<Replica>,
         partition: &Partition,
-        min_in_sync: usize,
+        min_isr: usize,
         me: BrokerId,
     ) -> loglane::Result<()> {
         let (place, epoch) = ((&replica.topic_id, replica.number), partition.leader_epoch);
@@ -296,8 +296,8 @@ impl<'a> Roles<'a> {
                 epoch,
                 partition_epoch: partition.partition_epoch,
                 replicas: partition.replicas.clone(),
-                in_sync: partition.in_sync.clone(),
-                min_in_sync,
+                isr: partition.isr.clone(),
+                min_isr,
                 lag_max: self.replicas.lag_max,
             });
         }
@@ -350,8 +350,8 @@ impl<'a> Roles<'a> {
         if !health.is_healthy() {
             self.watch.add(key);
         }
-        let (name, neighbours) = (topic.name.clone(), &self.replicas.neighbours);
-        let replica = Arc::new(Replica::new(name, topic.id, number, log, dir, neighbours));
+        let (name, context) = (topic.name.clone(), &self.replicas.context);
+        let replica = Arc::new(Replica::new(name, topic.id, number, log, dir, context));
         *replica.health() = health;
         Ok(super::insert(&mut self.replicas.all.write(), replica))
     }

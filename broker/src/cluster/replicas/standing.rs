@@ -60,7 +60,7 @@ impl Standing {
         partition: &Partition,
         me: BrokerId,
     ) -> Standing {
-        let is_eligible = |id| partition.in_sync.contains(&id) || partition.eligible.contains(&id);
+        let is_eligible = |id| partition.isr.contains(&id) || partition.eligible.contains(&id);
         let is_offline = |id| {
             let placed = image.nodes.get(&id).zip(partition.directory_of(id));
             placed.is_some_and(|(node, directory)| !node.has(&directory))
@@ -71,7 +71,7 @@ impl Standing {
         let is_unclean = unclean.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         let peers = partition.replicas.iter().filter(|id| **id != me).filter_map(|id| {
             let is_live = image.nodes.get(id)?.may_join(-1);
-            let is_in_isr = partition.in_sync.contains(id);
+            let is_in_isr = partition.isr.contains(id);
             let is_electable = is_eligible(*id) && !is_offline(*id);
             (is_live || !is_unclean).then_some(Peer { id: *id, is_live, is_in_isr, is_electable })
         });
@@ -84,7 +84,7 @@ impl Standing {
             },
             leader_epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch,
-            is_in_isr: partition.in_sync.contains(&me),
+            is_in_isr: partition.isr.contains(&me),
             is_eligible: is_eligible(me),
             is_last_known_leader: partition.last_known_eligible.contains(&me),
             directory: partition.directory_of(me),

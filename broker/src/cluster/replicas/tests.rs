@@ -2,9 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::asking::Neighbours;
-use super::leading::Assignment;
-use super::waiting::Then;
+use super::alter_partition::ReplicaContext;
+use super::leader_state::Assignment;
+use super::purgatory::Then;
 use super::*;
 use crate::cluster::Dir;
 use loglane::format::{BatchBuilder, Codec, stamp};
@@ -35,22 +35,26 @@ fn cluster() -> Cluster {
     let controller = OnceLock::new();
     let ask: Ask = Box::new(move |request, answer| tell.send((request, answer)).unwrap());
     assert!(controller.set(ask).is_ok());
-    let neighbours =
-        Neighbours { me: (ME, 10), image: Arc::default(), controller, next: Default::default() };
+    let context = ReplicaContext {
+        me: (ME, 10),
+        image: Arc::default(),
+        controller,
+        next: Default::default(),
+    };
     let (name, id) = (TopicName("t".to_owned().into()), log.topic_id().unwrap());
     let home = Dir::new(id, &Arc::new(engine), false);
-    let replica = Arc::new(Replica::new(name, id, 0, log, home, &Arc::new(neighbours)));
+    let replica = Arc::new(Replica::new(name, id, 0, log, home, &Arc::new(context)));
     Cluster { replica, asked, _dir: dir }
 }
 
-fn assignment(epoch: i32, partition_epoch: i32, in_sync: &[BrokerId]) -> Assignment {
-    let (replicas, in_sync) = (vec![ME, OTHER], in_sync.to_vec());
+fn assignment(epoch: i32, partition_epoch: i32, isr: &[BrokerId]) -> Assignment {
+    let (replicas, isr) = (vec![ME, OTHER], isr.to_vec());
     Assignment {
         epoch,
         partition_epoch,
         replicas,
-        in_sync,
-        min_in_sync: 2,
+        isr,
+        min_isr: 2,
         lag_max: Duration::from_secs(3600),
     }
 }
@@ -107,7 +111,7 @@ fn a_deletion_is_answered_when_the_follower_has_deleted_too() {
     assert!(told.try_recv().is_err());
     replica.fetched(OTHER, 20, 1, 3).unwrap();
     assert_eq!(told.try_iter().collect::<Vec<_>>(), [(1, Ok(()))]);
-    replica.look(runtime::now() + 2 * hour);
+    replica.tick(runtime::now() + 2 * hour);
     assert_eq!(told.try_iter().collect::<Vec<_>>(), [(2, Err(Code::RequestTimedOut))]);
     assert!(replica.follow(4));
     assert_eq!(told.try_recv(), Ok((3, Err(Code::NotLeaderOrFollower))));
@@ -162,7 +166,7 @@ fn the_controller_decides_who_is_in_sync() {
     replica.lead(assignment(3, 7, &[ME, OTHER])).unwrap();
     replica.fetched(OTHER, 20, 0, 0).unwrap();
     let late = runtime::now() + Duration::from_secs(3600);
-    replica.look(late);
+    replica.tick(late);
     assert!(cluster.asked.try_recv().is_err(), "nobody has fallen behind by this broker's clock");
     replica.lead(assignment(3, 8, &[ME])).unwrap();
     assert_eq!(replica.may_append(true), Err(Code::NotEnoughReplicas));
@@ -170,20 +174,20 @@ fn the_controller_decides_who_is_in_sync() {
     // The cluster's metadata does not know the other broker, so it may not join.
     replica.fetched(OTHER, 20, 0, 0).unwrap();
     assert!(cluster.asked.try_recv().is_err());
-    assert!(!replica.is_in_sync(OTHER));
+    assert!(!replica.is_in_isr(OTHER));
     // The metadata is older than what the controller has decided since: a follower leaves, and the answer counts before the metadata.
     replica.lead(assignment(3, 9, &[ME, OTHER, BrokerId(3)])).unwrap();
     let (request, answer) = cluster.asked.try_recv().expect("the third is no replica");
     let asked = &request.topics[0].partitions[0];
     assert_eq!((asked.leader_epoch, asked.partition_epoch), (3, 9));
-    let in_sync: Vec<_> =
+    let isr: Vec<_> =
         asked.new_isr_with_epochs.iter().map(|b| (b.broker_id, b.broker_epoch)).collect();
-    assert_eq!(in_sync, [(ME, 10), (OTHER, 20)]);
+    assert_eq!(isr, [(ME, 10), (OTHER, 20)]);
     let done = PartitionData::default().with_partition_epoch(10).with_isr(vec![ME, OTHER]);
     let topic = TopicData::default().with_topic_id(replica.topic_id).with_partitions(vec![done]);
     answer(Ok(AlterPartitionResponse::default().with_topics(vec![topic])));
     replica.lead(assignment(3, 9, &[ME])).unwrap();
-    assert!(replica.is_in_sync(OTHER));
+    assert!(replica.is_in_isr(OTHER));
 }
 
 #[test]
@@ -192,7 +196,7 @@ fn a_batch_that_waits_for_a_coordinator_is_refused_when_another_broker_leads() {
     cluster.replica.lead(assignment(4, 7, &[ME, OTHER])).unwrap();
     let (producer_id, producer_epoch, leader_epoch) = (7, 0, 4);
     let entrant =
-        Entrant { producer_id, producer_epoch, leader_epoch, sequence: 0, counts_on: false };
+        TxnProducer { producer_id, producer_epoch, leader_epoch, sequence: 0, counts_on: false };
     let (tell, told) = channel();
     let number = cluster
         .replica

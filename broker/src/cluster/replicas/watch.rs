@@ -3,12 +3,12 @@
 #![forbid(unsafe_code)]
 
 use super::health::{LogEnd, Recovery};
-use super::leading::Wanted;
+use super::leader_state::IsrProposal;
 use super::standing::{Leader, Standing};
 use super::{Replica, Replicas};
 use crate::cluster::Image;
+use crate::cluster::dir_assignments::DirAssignments;
 use crate::cluster::image::LOST;
-use crate::cluster::placing::Placing;
 use crate::collections::{HashMap, HashSet};
 use crate::runtime;
 use loglane::{DamagedRange, Uuid};
@@ -37,7 +37,7 @@ pub(super) enum Unserved {
 
 pub(super) struct Watch<'a> {
     replicas: &'a Replicas,
-    placing: Placing,
+    dir_assignments: DirAssignments,
     /// Replicas that have a fault, or whose directory in the metadata has to change.
     watched: BTreeMap<Key, Told>,
     /// The directories that are full.
@@ -71,8 +71,8 @@ pub(super) struct Round {
 }
 
 impl<'a> Watch<'a> {
-    pub(super) fn new(replicas: &'a Replicas, placing: Placing) -> Watch<'a> {
-        Watch { replicas, placing, watched: BTreeMap::new(), full: HashSet::default() }
+    pub(super) fn new(replicas: &'a Replicas, dir_assignments: DirAssignments) -> Watch<'a> {
+        Watch { replicas, dir_assignments, watched: BTreeMap::new(), full: HashSet::default() }
     }
 
     /// Has the next round look at a replica.
@@ -108,7 +108,7 @@ impl<'a> Watch<'a> {
         assignments.sort_by_key(|(directory, key)| {
             (*directory != LOST, standing(key).is_some_and(|now| now.directory == Some(*directory)))
         });
-        self.placing.send(&assignments);
+        self.dir_assignments.send(&assignments);
         round
     }
 
@@ -161,8 +161,8 @@ impl Told {
                 if self.asked.is_none_or(|asked| runtime::since(asked) >= RETRY_BACKOFF) {
                     self.asked = Some(runtime::now());
                     let (epoch, partition_epoch) = (now.leader_epoch, now.partition_epoch);
-                    let in_sync = vec![replica.neighbours.me, (id, -1)];
-                    replica.propose(Wanted { epoch, partition_epoch, in_sync });
+                    let isr = vec![replica.context.me, (id, -1)];
+                    replica.propose(IsrProposal { epoch, partition_epoch, isr });
                 }
                 Some(State::HandingOver(id.0))
             }

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use crate::Options;
-use crate::cluster::Member;
+use crate::cluster::ClusterBroker;
 use crate::configs::Membership;
 use crate::controller::Requester;
 use crate::internal::{self, OFFSETS, TRANSACTIONS};
@@ -25,7 +25,7 @@ impl InFlight {
     /// Asks for those of the topics that nobody has asked for yet.
     pub(super) fn create(
         &self,
-        member: &Member,
+        member: &ClusterBroker,
         mut topics: Vec<CreatableTopic>,
         by: Option<&Requester>,
     ) {

@@ -10,7 +10,7 @@ use super::altering::{Altering, ResourceChanges, check_all};
 use super::resources::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
 use super::{Controller, Envelope, Requester};
 use crate::Options;
-use crate::cluster::{FEATURES, Member};
+use crate::cluster::{ClusterBroker, FEATURES};
 use crate::configs::{Dynamic, Setting, Values, of_clusters_topic};
 use crate::error::{Refused, Unreadable};
 use crate::internal::is_internal;
@@ -26,7 +26,7 @@ use loglane_protocol::{ResponseError as Code, VersionRange};
 use std::sync::Arc;
 
 pub(crate) struct RemoteController {
-    member: Arc<Member>,
+    member: Arc<ClusterBroker>,
     options: Options,
     jobs: Arc<Jobs>,
     in_flight: InFlight,
@@ -34,7 +34,7 @@ pub(crate) struct RemoteController {
 
 impl RemoteController {
     pub(crate) fn new(
-        member: &Arc<Member>,
+        member: &Arc<ClusterBroker>,
         options: &Options,
         jobs: &Arc<Jobs>,
     ) -> RemoteController {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 pub(crate) struct Fault(pub(crate) String);
 
 /// Is told the metadata log in order. Only committed records arrive.
-pub(crate) trait Follower: Send {
+pub(crate) trait MetadataListener: Send {
     /// A snapshot begins: all that was known before is void when it ends.
     fn begin_snapshot(&mut self);
 

@@ -15,13 +15,13 @@ struct Waiter {
 }
 
 #[derive(Default)]
-pub(super) struct Waiting {
+pub(super) struct Purgatory {
     /// By the offset that they wait for, and a number.
     waiters: BTreeMap<(i64, u64), Waiter>,
     next: u64,
 }
 
-impl Waiting {
+impl Purgatory {
     pub(super) fn add(&mut self, end: i64, until: Instant, then: Then) {
         self.waiters.insert((end, self.next), Waiter { until, then });
         self.next += 1;

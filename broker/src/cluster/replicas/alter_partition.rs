@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::leading::{Answered, Wanted};
+use super::leader_state::{Answered, IsrProposal};
 use crate::cluster::image::Published;
 use crate::collections::HashMap;
 use crate::sync::Mutex;
@@ -20,26 +20,26 @@ type Answer = Box<dyn FnOnce(Result<AlterPartitionResponse, Code>) + Send>;
 pub(crate) type Ask = Box<dyn Fn(AlterPartitionRequest, Answer) + Send + Sync>;
 
 /// What a leader knows of the rest of the cluster.
-pub(super) struct Neighbours {
+pub(super) struct ReplicaContext {
     /// This broker, with the epoch of its registration.
     pub(super) me: (BrokerId, i64),
     pub(super) image: Arc<Published>,
     /// Missing until replicas get their roles.
     pub(super) controller: OnceLock<Ask>,
     /// It is there while a request is under way, and gathers the next one. A broker that returns joins thousands of partitions at once.
-    pub(super) next: Mutex<Option<Wishes>>,
+    pub(super) next: Mutex<Option<PendingIsrs>>,
 }
 
 /// What leaders want, by the ids of their topics and their numbers.
-type Wishes = BTreeMap<(Uuid, i32), (Wanted, Outcome)>;
+type PendingIsrs = BTreeMap<(Uuid, i32), (IsrProposal, Outcome)>;
 
 /// Gets what the controller has answered. After an error the leader has to ask again.
-type Outcome = Box<dyn FnOnce(&Wanted, Result<Answered, Code>) + Send>;
+type Outcome = Box<dyn FnOnce(&IsrProposal, Result<Answered, Code>) + Send>;
 
 /// A controller refuses to write more than 10,000 records for one request.
 const PARTITIONS_MAX: usize = 2_000;
 
-impl Neighbours {
+impl ReplicaContext {
     /// Whether a follower may be in sync. The broker epoch is the one that it fetches with.
     pub(super) fn may_join(&self, id: BrokerId, broker_epoch: i64) -> bool {
         let image = self.image.load();
@@ -48,37 +48,37 @@ impl Neighbours {
 }
 
 pub(super) fn ask(
-    neighbours: &Arc<Neighbours>,
+    context: &Arc<ReplicaContext>,
     partition: (Uuid, i32),
-    wanted: Wanted,
+    wanted: IsrProposal,
     outcome: Outcome,
 ) {
-    let mut next = neighbours.next.lock();
+    let mut next = context.next.lock();
     let is_under_way = next.is_some();
-    let wishes = next.get_or_insert_default();
-    if wishes
+    let pending = next.get_or_insert_default();
+    if pending
         .get(&partition)
         .is_none_or(|(known, _)| known.partition_epoch <= wanted.partition_epoch)
     {
-        wishes.insert(partition, (wanted, outcome));
+        pending.insert(partition, (wanted, outcome));
     }
     drop(next);
     if !is_under_way {
-        send(Arc::clone(neighbours));
+        send(Arc::clone(context));
     }
 }
 
 /// Sends what has gathered, until nothing is left.
-fn send(neighbours: Arc<Neighbours>) {
-    let mut next = neighbours.next.lock();
-    let wishes: Wishes =
+fn send(context: Arc<ReplicaContext>) {
+    let mut next = context.next.lock();
+    let pending: PendingIsrs =
         std::iter::from_fn(|| next.as_mut()?.pop_first()).take(PARTITIONS_MAX).collect();
-    let Some(controller) = neighbours.controller.get().filter(|_| !wishes.is_empty()) else {
+    let Some(controller) = context.controller.get().filter(|_| !pending.is_empty()) else {
         *next = None;
         return;
     };
     drop(next);
-    let (request, later) = (request(neighbours.me, &wishes), Arc::clone(&neighbours));
+    let (request, later) = (request(context.me, &pending), Arc::clone(&context));
     let then = move |response: Result<AlterPartitionResponse, Code>| {
         let topics = response.and_then(|response| {
             Code::try_from_code(response.error_code).map_or(Ok(response.topics), Err)
@@ -91,7 +91,7 @@ fn send(neighbours: Arc<Neighbours>) {
                 .map(move |one| ((topic.topic_id, one.partition_index), one))
         });
         let mut all: HashMap<_, _> = all.collect();
-        for (place, (wanted, outcome)) in wishes {
+        for (place, (wanted, outcome)) in pending {
             outcome(&wanted, all.remove(&place).ok_or(otherwise).and_then(answer));
         }
         send(later);
@@ -99,18 +99,21 @@ fn send(neighbours: Arc<Neighbours>) {
     controller(request, Box::new(then));
 }
 
-fn request((broker_id, broker_epoch): (BrokerId, i64), wishes: &Wishes) -> AlterPartitionRequest {
+fn request(
+    (broker_id, broker_epoch): (BrokerId, i64),
+    pending: &PendingIsrs,
+) -> AlterPartitionRequest {
     let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
-    for ((topic, number), (wanted, _)) in wishes {
-        let in_sync = wanted
-            .in_sync
+    for ((topic, number), (wanted, _)) in pending {
+        let isr = wanted
+            .isr
             .iter()
             .map(|&(broker_id, broker_epoch)| BrokerState { broker_id, broker_epoch });
         let partition = PartitionData::default()
             .with_partition_index(*number)
             .with_leader_epoch(wanted.epoch)
             .with_partition_epoch(wanted.partition_epoch)
-            .with_new_isr_with_epochs(in_sync.collect());
+            .with_new_isr_with_epochs(isr.collect());
         topics.entry(*topic).or_default().push(partition);
     }
     let topics =
@@ -123,8 +126,8 @@ fn answer(partition: told::PartitionData) -> Result<Answered, Code> {
     let is = |code: i16, one_of: &[Code]| one_of.iter().any(|known| known.code() == code);
     let code = partition.error_code;
     if code == 0 {
-        let (partition_epoch, in_sync) = (partition.partition_epoch, partition.isr);
-        return Ok(Answered::Done { partition_epoch, in_sync });
+        let (partition_epoch, isr) = (partition.partition_epoch, partition.isr);
+        return Ok(Answered::Done { partition_epoch, isr });
     }
     if is(code, &[Code::IneligibleReplica, Code::OperationNotAttempted]) {
         return Ok(Answered::Refused);

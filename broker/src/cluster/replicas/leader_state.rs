@@ -20,15 +20,15 @@ pub(super) struct Assignment {
     pub(super) epoch: i32,
     pub(super) partition_epoch: i32,
     pub(super) replicas: Vec<BrokerId>,
-    pub(super) in_sync: Vec<BrokerId>,
+    pub(super) isr: Vec<BrokerId>,
     /// The topic's `min.insync.replicas`.
-    pub(super) min_in_sync: usize,
+    pub(super) min_isr: usize,
     /// A replica that has not been at the end of the log for this long is not in sync (`replica.lag.time.max.ms`).
     pub(super) lag_max: Duration,
 }
 
 /// Another replica.
-struct Other {
+struct FollowerState {
     /// It has everything below, on its own account. −1 before its first fetch in this epoch.
     end: i64,
     /// It has deleted everything below. −1 before its first fetch in this epoch.
@@ -42,9 +42,16 @@ struct Other {
     may_join: bool,
 }
 
-impl Other {
-    fn new(caught_up: Option<Instant>) -> Other {
-        Other { end: -1, start: -1, caught_up, fetched: None, broker_epoch: -1, may_join: false }
+impl FollowerState {
+    fn new(caught_up: Option<Instant>) -> FollowerState {
+        FollowerState {
+            end: -1,
+            start: -1,
+            caught_up,
+            fetched: None,
+            broker_epoch: -1,
+            may_join: false,
+        }
     }
 
     fn is_caught_up(&self, log_end: i64, now: Instant, lag_max: Duration) -> bool {
@@ -69,56 +76,56 @@ pub(super) struct Fetched {
 
 /// What the controller is asked for: who is to be in sync, with the epochs of their brokers.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Wanted {
+pub(super) struct IsrProposal {
     pub(super) epoch: i32,
     pub(super) partition_epoch: i32,
-    pub(super) in_sync: Vec<(BrokerId, i64)>,
+    pub(super) isr: Vec<(BrokerId, i64)>,
 }
 
 /// What the controller has answered.
 pub(super) enum Answered {
     /// These are in sync now.
-    Done { partition_epoch: i32, in_sync: Vec<BrokerId> },
+    Done { partition_epoch: i32, isr: Vec<BrokerId> },
     /// One of them may not join. All stays as it was.
     Refused,
     /// The metadata will say more.
     Superseded,
 }
 
-pub(super) struct Leading {
+pub(super) struct LeaderState {
     me: (BrokerId, i64),
     /// Where the epoch begins.
     start: i64,
     now: Assignment,
     /// Whom the controller was asked to have in sync, until it is known what became of that.
     asked: Option<Vec<BrokerId>>,
-    others: BTreeMap<BrokerId, Other>,
+    followers: BTreeMap<BrokerId, FollowerState>,
     /// Everything below is committed.
-    committed: i64,
+    high_watermark: i64,
 }
 
-impl Leading {
-    /// `committed` is what this broker knew to be committed as a follower.
+impl LeaderState {
+    /// `high_watermark` is what this broker knew to be committed as a follower.
     pub(super) fn new(
         me: (BrokerId, i64),
         now: Assignment,
         start: i64,
-        committed: i64,
+        high_watermark: i64,
         at: Instant,
-    ) -> Leading {
+    ) -> LeaderState {
         let mut leading =
-            Leading { me, start, now, asked: None, others: BTreeMap::new(), committed };
+            LeaderState { me, start, now, asked: None, followers: BTreeMap::new(), high_watermark };
         leading.know_others(at);
         leading
     }
 
     fn know_others(&mut self, at: Instant) {
-        let Leading { me, now, others, .. } = self;
-        others.retain(|id, _| now.replicas.contains(id));
+        let LeaderState { me, now, followers, .. } = self;
+        followers.retain(|id, _| now.replicas.contains(id));
         for id in now.replicas.iter().filter(|id| **id != me.0) {
             // Who is in sync has time to say so.
-            let caught_up = now.in_sync.contains(id).then_some(at);
-            others.entry(*id).or_insert_with(|| Other::new(caught_up));
+            let caught_up = now.isr.contains(id).then_some(at);
+            followers.entry(*id).or_insert_with(|| FollowerState::new(caught_up));
         }
     }
 
@@ -131,8 +138,8 @@ impl Leading {
         self.start
     }
 
-    pub(super) fn committed(&self) -> i64 {
-        self.committed
+    pub(super) fn high_watermark(&self) -> i64 {
+        self.high_watermark
     }
 
     /// Takes over what the metadata says without a new election. What is older than an answer of the controller changes nobody's place.
@@ -140,15 +147,18 @@ impl Leading {
         if now.partition_epoch > self.now.partition_epoch {
             self.asked = None;
             // The controller has removed these from the ISR, perhaps because they have gone offline. They have to fetch again to return.
-            let removed = self.now.in_sync.iter().filter(|id| !now.in_sync.contains(id));
+            let removed = self.now.isr.iter().filter(|id| !now.isr.contains(id));
             for id in removed {
-                if let Some(other) = self.others.get_mut(id) {
-                    *other = Other { broker_epoch: other.broker_epoch, ..Other::new(None) };
+                if let Some(follower) = self.followers.get_mut(id) {
+                    *follower = FollowerState {
+                        broker_epoch: follower.broker_epoch,
+                        ..FollowerState::new(None)
+                    };
                 }
             }
         } else {
             now.partition_epoch = self.now.partition_epoch;
-            now.in_sync = std::mem::take(&mut self.now.in_sync);
+            now.isr = std::mem::take(&mut self.now.isr);
         }
         self.now = now;
         self.know_others(at);
@@ -159,40 +169,45 @@ impl Leading {
     /// # Errors
     /// If it is none of the replicas, or a process of its broker that has ended since.
     pub(super) fn fetched(&mut self, fetch: &Fetched) -> Result<(), Code> {
-        let other = self.others.get_mut(&fetch.by).ok_or(Code::UnknownLeaderEpoch)?;
-        if fetch.broker_epoch != -1 && fetch.broker_epoch < other.broker_epoch {
+        let follower = self.followers.get_mut(&fetch.by).ok_or(Code::UnknownLeaderEpoch)?;
+        if fetch.broker_epoch != -1 && fetch.broker_epoch < follower.broker_epoch {
             return Err(Code::NotLeaderOrFollower);
         }
-        let since = match other.fetched {
+        let since = match follower.fetched {
             _ if fetch.offset >= fetch.log_end => Some(fetch.now),
             // It has all that was there when it last asked.
             Some((at, end)) if fetch.offset >= end => Some(at),
             _ => None,
         };
-        other.caught_up = other.caught_up.max(since);
-        other.fetched = Some((fetch.now, fetch.log_end));
-        (other.start, other.end, other.may_join) = (fetch.start, fetch.offset, fetch.may_join);
-        other.broker_epoch = fetch.broker_epoch;
+        follower.caught_up = follower.caught_up.max(since);
+        follower.fetched = Some((fetch.now, fetch.log_end));
+        (follower.start, follower.end, follower.may_join) =
+            (fetch.start, fetch.offset, fetch.may_join);
+        follower.broker_epoch = fetch.broker_epoch;
         Ok(())
     }
 
     /// Notes which followers may be in sync by what the metadata says of their brokers now: nobody waits for one that has died.
     pub(super) fn know_brokers(&mut self, may_join: impl Fn(BrokerId, i64) -> bool) {
-        for (id, other) in &mut self.others {
-            other.may_join &= may_join(*id, other.broker_epoch);
+        for (id, follower) in &mut self.followers {
+            follower.may_join &= may_join(*id, follower.broker_epoch);
         }
     }
 
-    pub(super) fn is_in_sync(&self, id: BrokerId) -> bool {
-        self.now.in_sync.contains(&id)
+    pub(super) fn is_in_isr(&self, id: BrokerId) -> bool {
+        self.now.isr.contains(&id)
     }
 
     /// The offset below which no follower at work has records any more.
     pub(super) fn deleted(&self) -> i64 {
-        let is_at_work = |(id, other): &(&BrokerId, &Other)| {
-            other.may_join || self.maximal().any(|member| member == *id)
+        let is_at_work = |(id, follower): &(&BrokerId, &FollowerState)| {
+            follower.may_join || self.maximal().any(|member| member == *id)
         };
-        self.others.iter().filter(is_at_work).map(|(_, other)| other.start).fold(i64::MAX, i64::min)
+        self.followers
+            .iter()
+            .filter(is_at_work)
+            .map(|(_, follower)| follower.start)
+            .fold(i64::MAX, i64::min)
     }
 
     /// Chooses the follower from which a consumer is to read this offset: of the near ones that are in sync and have the offset, the one that
@@ -202,22 +217,26 @@ impl Leading {
         offset: i64,
         is_near: impl Fn(BrokerId) -> bool,
     ) -> Option<BrokerId> {
-        let can_serve = |(id, other): &(&BrokerId, &Other)| {
-            self.is_in_sync(**id)
-                && (other.start.max(0)..=other.end).contains(&offset)
+        let can_serve = |(id, follower): &(&BrokerId, &FollowerState)| {
+            self.is_in_isr(**id)
+                && (follower.start.max(0)..=follower.end).contains(&offset)
                 && is_near(**id)
         };
-        self.others.iter().filter(can_serve).max_by_key(|(_, other)| other.end).map(|(id, _)| *id)
+        self.followers
+            .iter()
+            .filter(can_serve)
+            .max_by_key(|(_, follower)| follower.end)
+            .map(|(id, _)| *id)
     }
 
     /// How many replicas have to be in sync.
     fn least(&self) -> usize {
-        self.now.min_in_sync.min(self.now.replicas.len())
+        self.now.min_isr.min(self.now.replicas.len())
     }
 
     /// Whether a record can be committed that is appended now.
     pub(super) fn has_enough(&self) -> bool {
-        self.now.in_sync.len() >= self.least()
+        self.now.isr.len() >= self.least()
     }
 
     /// Whether a record has been committed by enough replicas.
@@ -226,9 +245,9 @@ impl Leading {
     }
 
     fn maximal(&self) -> impl Iterator<Item = &BrokerId> {
-        let in_sync = &self.now.in_sync;
-        let asked = self.asked.iter().flatten().filter(|id| !in_sync.contains(id));
-        in_sync.iter().chain(asked)
+        let isr = &self.now.isr;
+        let asked = self.asked.iter().flatten().filter(|id| !isr.contains(id));
+        isr.iter().chain(asked)
     }
 
     /// Raises the high watermark as far as it may go. `durable`: this broker has everything below on disk. True if it has moved.
@@ -236,37 +255,38 @@ impl Leading {
         if !self.has_enough() {
             return false;
         }
-        let counts = |id: &BrokerId, other: &Other| {
+        let counts = |id: &BrokerId, follower: &FollowerState| {
             // Who is about to join would else be behind again and again.
-            let is_joining = other.may_join && other.is_caught_up(durable, now, self.now.lag_max);
+            let is_joining =
+                follower.may_join && follower.is_caught_up(durable, now, self.now.lag_max);
             is_joining || self.maximal().any(|member| member == id)
         };
-        let ends = self.others.iter().filter(|(id, other)| counts(id, other));
-        let least = ends.map(|(_, other)| other.end).fold(durable, i64::min);
-        let has_moved = least > self.committed;
-        self.committed = self.committed.max(least);
+        let ends = self.followers.iter().filter(|(id, follower)| counts(id, follower));
+        let least = ends.map(|(_, follower)| follower.end).fold(durable, i64::min);
+        let has_moved = least > self.high_watermark;
+        self.high_watermark = self.high_watermark.max(least);
         has_moved
     }
 
     /// Asks for a change of those in sync, if one is due and none is under way: a follower has come so far that it may lead, or one has
     /// not kept up.
-    pub(super) fn ask(&mut self, log_end: i64, now: Instant) -> Option<Wanted> {
+    pub(super) fn ask(&mut self, log_end: i64, now: Instant) -> Option<IsrProposal> {
         if self.asked.is_some() {
             return None;
         }
-        let in_sync = &self.now.in_sync;
-        let from = self.committed.max(self.start);
-        let keeps_up = |id: &BrokerId| match self.others.get(id) {
-            Some(other) => other.is_caught_up(log_end, now, self.now.lag_max),
+        let isr = &self.now.isr;
+        let from = self.high_watermark.max(self.start);
+        let keeps_up = |id: &BrokerId| match self.followers.get(id) {
+            Some(follower) => follower.is_caught_up(log_end, now, self.now.lag_max),
             None => *id == self.me.0,
         };
-        let mut wanted: Vec<BrokerId> = in_sync.iter().filter(|id| keeps_up(id)).copied().collect();
-        let may_come = |id: &BrokerId, other: &Other| {
-            other.may_join && other.end >= from && !in_sync.contains(id) && keeps_up(id)
+        let mut wanted: Vec<BrokerId> = isr.iter().filter(|id| keeps_up(id)).copied().collect();
+        let may_come = |id: &BrokerId, follower: &FollowerState| {
+            follower.may_join && follower.end >= from && !isr.contains(id) && keeps_up(id)
         };
-        let new = self.others.iter().filter(|(id, other)| may_come(id, other));
+        let new = self.followers.iter().filter(|(id, follower)| may_come(id, follower));
         wanted.extend(new.map(|(id, _)| *id));
-        if wanted == *in_sync {
+        if wanted == *isr {
             return None;
         }
         self.asked = Some(wanted);
@@ -274,25 +294,25 @@ impl Leading {
     }
 
     /// What the controller was asked for, to be sent again.
-    pub(super) fn wanted(&self) -> Option<Wanted> {
-        let epoch_of = |id: &BrokerId| match self.others.get(id) {
-            Some(other) => other.broker_epoch,
+    pub(super) fn wanted(&self) -> Option<IsrProposal> {
+        let epoch_of = |id: &BrokerId| match self.followers.get(id) {
+            Some(follower) => follower.broker_epoch,
             None => self.me.1,
         };
-        let in_sync = self.asked.as_ref()?.iter().map(|id| (*id, epoch_of(id))).collect();
+        let isr = self.asked.as_ref()?.iter().map(|id| (*id, epoch_of(id))).collect();
         let Assignment { epoch, partition_epoch, .. } = self.now;
-        Some(Wanted { epoch, partition_epoch, in_sync })
+        Some(IsrProposal { epoch, partition_epoch, isr })
     }
 
     /// Takes the controller's answer, unless the metadata has said more since.
-    pub(super) fn answered(&mut self, to: &Wanted, answer: Answered) {
+    pub(super) fn answered(&mut self, to: &IsrProposal, answer: Answered) {
         if self.now.epoch != to.epoch || self.now.partition_epoch != to.partition_epoch {
             return;
         }
         match answer {
-            Answered::Done { partition_epoch, in_sync } => {
+            Answered::Done { partition_epoch, isr } => {
                 self.asked = None;
-                (self.now.partition_epoch, self.now.in_sync) = (partition_epoch, in_sync);
+                (self.now.partition_epoch, self.now.isr) = (partition_epoch, isr);
             }
             Answered::Refused => self.asked = None,
             Answered::Superseded => {}
@@ -312,23 +332,16 @@ mod tests {
         ids.iter().copied().map(BrokerId).collect()
     }
 
-    fn assignment(partition_epoch: i32, in_sync: &[i32]) -> Assignment {
-        let (replicas, in_sync) = (ids(&[1, 2, 3]), ids(in_sync));
-        Assignment {
-            epoch: 4,
-            partition_epoch,
-            replicas,
-            in_sync,
-            min_in_sync: 2,
-            lag_max: LAG_MAX,
-        }
+    fn assignment(partition_epoch: i32, isr: &[i32]) -> Assignment {
+        let (replicas, isr) = (ids(&[1, 2, 3]), ids(isr));
+        Assignment { epoch: 4, partition_epoch, replicas, isr, min_isr: 2, lag_max: LAG_MAX }
     }
 
-    fn leading(in_sync: &[i32], now: Instant) -> Leading {
-        Leading::new(ME, assignment(7, in_sync), 100, 90, now)
+    fn leading(isr: &[i32], now: Instant) -> LeaderState {
+        LeaderState::new(ME, assignment(7, isr), 100, 90, now)
     }
 
-    fn fetch(leading: &mut Leading, by: i32, offset: i64, log_end: i64, now: Instant) {
+    fn fetch(leading: &mut LeaderState, by: i32, offset: i64, log_end: i64, now: Instant) {
         let (broker_epoch, may_join) = (i64::from(by) * 10, true);
         let by = BrokerId(by);
         let fetch = Fetched { by, broker_epoch, may_join, offset, start: 50, log_end, now };
@@ -344,7 +357,7 @@ mod tests {
         assert!(!leading.commit(105, now));
         fetch(&mut leading, 3, 102, 105, now);
         assert!(leading.commit(105, now));
-        assert_eq!(leading.committed(), 102);
+        assert_eq!(leading.high_watermark(), 102);
         assert!(!leading.commit(101, now), "it never goes back");
     }
 
@@ -358,7 +371,7 @@ mod tests {
         assert_eq!(leading.ask(100, now), None, "it lacks a record that is committed");
         fetch(&mut leading, 3, 100, 100, now);
         let wanted = leading.ask(100, now).unwrap();
-        assert_eq!(wanted.in_sync, [(BrokerId(1), 10), (BrokerId(2), 20), (BrokerId(3), 30)]);
+        assert_eq!(wanted.isr, [(BrokerId(1), 10), (BrokerId(2), 20), (BrokerId(3), 30)]);
         assert_eq!(leading.ask(100, now), None, "one after the other");
         fetch(&mut leading, 2, 110, 110, now);
         let later = now + 2 * LAG_MAX;
@@ -376,10 +389,10 @@ mod tests {
         let later = now + LAG_MAX + Duration::from_millis(1);
         assert_eq!(leading.ask(100, later), None, "it has everything");
         let wanted = leading.ask(105, later).unwrap();
-        assert_eq!(wanted.in_sync, [(BrokerId(1), 10)]);
+        assert_eq!(wanted.isr, [(BrokerId(1), 10)]);
         assert!(!leading.commit(105, later), "it is in sync until the controller says otherwise");
-        let in_sync = ids(&[1]);
-        leading.answered(&wanted, Answered::Done { partition_epoch: 8, in_sync });
+        let isr = ids(&[1]);
+        leading.answered(&wanted, Answered::Done { partition_epoch: 8, isr });
         assert!(!leading.has_enough() && !leading.had_enough());
         assert!(!leading.commit(105, later), "nothing is committed by too few");
         leading.update(assignment(7, &[1, 2]), later);
@@ -401,7 +414,7 @@ mod tests {
         assert!(!leading.commit(105, now), "the third was there just now, and may join again");
         leading.know_brokers(|id, _| id != BrokerId(3));
         assert!(leading.commit(105, now));
-        assert_eq!(leading.committed(), 105);
+        assert_eq!(leading.high_watermark(), 105);
     }
 
     #[test]
@@ -413,7 +426,7 @@ mod tests {
         leading.update(assignment(8, &[1, 2]), now);
         assert_eq!(leading.ask(100, now), None);
         fetch(&mut leading, 2, 105, 105, now);
-        assert!(leading.commit(105, now) && leading.committed() == 105);
+        assert!(leading.commit(105, now) && leading.high_watermark() == 105);
         fetch(&mut leading, 3, 105, 105, now);
         assert!(leading.ask(105, now).is_some());
     }

@@ -24,7 +24,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(400);
 /// Sends a request to the controller, and drops the second argument when it is answered or has failed.
 pub(crate) type Assign = Box<dyn Fn(AssignReplicasToDirsRequest, Arc<()>) + Send>;
 
-pub(super) struct Placing {
+pub(super) struct DirAssignments {
     me: (BrokerId, i64),
     assign: Assign,
     /// What was sent last, and when it may be repeated.
@@ -34,9 +34,9 @@ pub(super) struct Placing {
     asked: Arc<()>,
 }
 
-impl Placing {
-    pub(super) fn new(me: (BrokerId, i64), assign: Assign) -> Placing {
-        Placing { me, assign, sent: Vec::new(), due: runtime::now(), asked: Arc::default() }
+impl DirAssignments {
+    pub(super) fn new(me: (BrokerId, i64), assign: Assign) -> DirAssignments {
+        DirAssignments { me, assign, sent: Vec::new(), due: runtime::now(), asked: Arc::default() }
     }
 
     /// Sends directories for partitions, unless a request is under way. The caller repeats them until the metadata has them.

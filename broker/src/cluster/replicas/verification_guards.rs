@@ -12,14 +12,14 @@
 
 #![forbid(unsafe_code)]
 
-use super::waiting::Then;
+use super::purgatory::Then;
 use crate::sync::Mutex;
 use loglane_protocol::ResponseError as Code;
 use std::collections::BTreeMap;
 
 /// Who sends a batch of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Entrant {
+pub(crate) struct TxnProducer {
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
     /// The epoch of this broker as the leader when the batch came.
@@ -33,7 +33,7 @@ pub(crate) struct Entrant {
 /// Producer, its epoch, and that of the leader. An answer that an earlier leader got does not count, since it has not seen later markers.
 type Key = (i64, i16, i32);
 
-impl Entrant {
+impl TxnProducer {
     fn key(&self) -> Key {
         (self.producer_id, self.producer_epoch, self.leader_epoch)
     }
@@ -61,13 +61,13 @@ enum Entry<T> {
 
 /// The admissions of a replica. Their lock is held while records or the marker of a transaction are handed to the log, which keeps their order.
 #[derive(Default)]
-pub(crate) struct Guards(Mutex<Admissions<Then>>);
+pub(crate) struct VerificationGuards(Mutex<GuardTable<Then>>);
 
-impl Guards {
+impl VerificationGuards {
     /// Has `then` append a batch of a transaction when the coordinator has let its producer in. Records that `then` hands to the log are before the
     /// marker that ends the transaction. It must not wait. If a number is returned, the coordinator has to be asked, and its answer goes with
-    /// this number to [`Guards::entered`].
-    pub(crate) fn enter(&self, entrant: &Entrant, then: Then) -> Option<u64> {
+    /// this number to [`VerificationGuards::entered`].
+    pub(crate) fn enter(&self, entrant: &TxnProducer, then: Then) -> Option<u64> {
         let mut admissions = self.0.lock();
         match admissions.enter(entrant, then) {
             Entry::Now(then, answer) => then(answer),
@@ -78,7 +78,7 @@ impl Guards {
     }
 
     /// The coordinator has answered whether a producer may write records of its transaction here.
-    pub(crate) fn entered(&self, entrant: &Entrant, number: u64, answer: Result<(), Code>) {
+    pub(crate) fn entered(&self, entrant: &TxnProducer, number: u64, answer: Result<(), Code>) {
         let mut admissions = self.0.lock();
         let waiting = admissions.answered(entrant, number, answer);
         waiting.into_iter().for_each(|then| then(answer));
@@ -102,20 +102,20 @@ impl Guards {
 }
 
 /// The producers of transactions in one partition. Batches are of the type `T`.
-struct Admissions<T> {
+struct GuardTable<T> {
     producers: BTreeMap<Key, Admission<T>>,
     /// The number of the next question.
     next: u64,
 }
 
-impl<T> Default for Admissions<T> {
-    fn default() -> Admissions<T> {
-        Admissions { producers: BTreeMap::new(), next: 0 }
+impl<T> Default for GuardTable<T> {
+    fn default() -> GuardTable<T> {
+        GuardTable { producers: BTreeMap::new(), next: 0 }
     }
 }
 
-impl<T> Admissions<T> {
-    fn enter(&mut self, entrant: &Entrant, batch: T) -> Entry<T> {
+impl<T> GuardTable<T> {
+    fn enter(&mut self, entrant: &TxnProducer, batch: T) -> Entry<T> {
         match self.producers.get_mut(&entrant.key()) {
             Some(Admission::Admitted) => return Entry::Now(batch, Ok(())),
             Some(Admission::Asked { waiting, .. }) => {
@@ -137,7 +137,7 @@ impl<T> Admissions<T> {
 
     /// The coordinator has answered the question that `entrant` was the reason for. Returns the batches that have waited, in order. If a marker
     /// came meanwhile, they have their answer.
-    fn answered(&mut self, entrant: &Entrant, number: u64, answer: Result<(), Code>) -> Vec<T> {
+    fn answered(&mut self, entrant: &TxnProducer, number: u64, answer: Result<(), Code>) -> Vec<T> {
         let key = entrant.key();
         match self.producers.get(&key) {
             Some(Admission::Asked { number: asked, .. }) if *asked == number => {}
@@ -193,14 +193,14 @@ fn may_change(code: Code) -> bool {
 mod tests {
     use super::*;
 
-    fn entrant(sequence: i32) -> Entrant {
+    fn entrant(sequence: i32) -> TxnProducer {
         let (producer_id, producer_epoch, leader_epoch) = (7, 1, 4);
-        Entrant { producer_id, producer_epoch, leader_epoch, sequence, counts_on: true }
+        TxnProducer { producer_id, producer_epoch, leader_epoch, sequence, counts_on: true }
     }
 
     #[test]
     fn the_coordinator_is_asked_once_until_the_transaction_ends() {
-        let mut admissions = Admissions::default();
+        let mut admissions = GuardTable::default();
         assert_eq!(admissions.enter(&entrant(0), "a"), Entry::Ask(0));
         assert_eq!(admissions.enter(&entrant(1), "b"), Entry::Wait);
         assert_eq!(admissions.answered(&entrant(0), 0, Ok(())), ["a", "b"]);
@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn an_answer_from_before_the_marker_lets_nobody_in() {
-        let mut admissions = Admissions::default();
+        let mut admissions = GuardTable::default();
         admissions.enter(&entrant(0), "late");
         assert_eq!(admissions.end(7), ["late"]);
         assert!(admissions.answered(&entrant(0), 0, Ok(())).is_empty());
@@ -225,12 +225,12 @@ mod tests {
 
     #[test]
     fn other_epochs_have_to_ask_for_themselves() {
-        let mut admissions = Admissions::default();
+        let mut admissions = GuardTable::default();
         admissions.enter(&entrant(0), "a");
         admissions.answered(&entrant(0), 0, Ok(()));
-        let newer = Entrant { producer_epoch: 2, ..entrant(0) };
+        let newer = TxnProducer { producer_epoch: 2, ..entrant(0) };
         assert_eq!(admissions.enter(&newer, "b"), Entry::Ask(1));
-        let led_again = Entrant { leader_epoch: 6, ..entrant(0) };
+        let led_again = TxnProducer { leader_epoch: 6, ..entrant(0) };
         assert_eq!(admissions.enter(&led_again, "c"), Entry::Ask(2));
         assert_eq!(admissions.clear(), ["c", "b"]);
         assert_eq!(admissions.enter(&entrant(0), "d"), Entry::Ask(3));
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn no_batch_takes_the_place_of_one_that_could_not_be_asked_for() {
-        let mut admissions = Admissions::default();
+        let mut admissions = GuardTable::default();
         admissions.enter(&entrant(5), "first");
         let unreachable = Err(Code::CoordinatorNotAvailable);
         assert_eq!(admissions.answered(&entrant(5), 0, unreachable), ["first"]);

@@ -27,11 +27,11 @@ const GROUPS_WAIT: Duration = Duration::from_secs(5);
 const EVENTS_MAX: usize = 20;
 
 #[derive(Debug)]
-pub(super) struct Look {
+pub(super) struct Snapshot {
     at: Instant,
     pub(super) totals: Totals,
     /// By name.
-    pub(super) topics: BTreeMap<String, TopicLook>,
+    pub(super) topics: BTreeMap<String, TopicSnapshot>,
     /// How many records a group has not read yet, by group and topic.
     pub(super) lags: BTreeMap<(String, String), u64>,
     /// For each share group and topic, the records that are locked now, that were given again, and that were put aside.
@@ -45,11 +45,11 @@ pub(super) struct Look {
     /// Size and free bytes of the disk.
     pub(super) disk: Option<(u64, u64)>,
     /// The look that rates are since.
-    before: Option<Arc<Look>>,
+    before: Option<Arc<Snapshot>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct TopicLook {
+pub(super) struct TopicSnapshot {
     pub(super) partitions: i32,
     pub(super) bytes: u64,
     /// Of the partitions that are in use: how many, and their next offsets added up.
@@ -66,9 +66,9 @@ pub(super) struct Watch {
 
 #[derive(Default)]
 struct State {
-    latest: Option<Arc<Look>>,
+    latest: Option<Arc<Snapshot>>,
     /// The oldest first.
-    kept: VecDeque<Arc<Look>>,
+    kept: VecDeque<Arc<Snapshot>>,
     /// Sizes of partitions that nobody has used yet: they stay as they are.
     unused: HashMap<(Uuid, i32), u64>,
     next_event: u64,
@@ -91,12 +91,12 @@ impl Watch {
     }
 
     /// The look of this second.
-    pub(super) fn look(&self) -> Arc<Look> {
+    pub(super) fn look(&self) -> Arc<Snapshot> {
         self.look_within(FRESH)
     }
 
     /// One that is not older than this. Who comes while another looks waits for what that one sees.
-    pub(super) fn look_within(&self, age: Duration) -> Arc<Look> {
+    pub(super) fn look_within(&self, age: Duration) -> Arc<Snapshot> {
         let mut state = self.state.lock();
         if let Some(latest) = state.latest.as_ref().filter(|look| look.at.elapsed() < age) {
             return Arc::clone(latest);
@@ -112,7 +112,7 @@ impl Watch {
         look
     }
 
-    fn gather(&self, state: &mut State) -> Look {
+    fn gather(&self, state: &mut State) -> Snapshot {
         let broker = &self.broker;
         let topics = broker.topics.all();
         let unused = std::mem::take(&mut state.unused);
@@ -129,7 +129,7 @@ impl Watch {
         }
         state.latest_events.truncate(EVENTS_MAX);
         let disk = rustix::fs::statvfs(&broker.options.dir).ok();
-        Look {
+        Snapshot {
             at: Instant::now(),
             totals: Totals::of(self.loops.outboxes.iter().map(|outbox| &outbox.traffic)),
             topics,
@@ -153,8 +153,8 @@ impl Watch {
         topic: &Topic,
         known: &HashMap<(Uuid, i32), u64>,
         unused: &mut HashMap<(Uuid, i32), u64>,
-    ) -> TopicLook {
-        let mut look = TopicLook { partitions: topic.count(), ..TopicLook::default() };
+    ) -> TopicSnapshot {
+        let mut look = TopicSnapshot { partitions: topic.count(), ..TopicSnapshot::default() };
         let hosted = self.broker.replicas.of(topic);
         for number in (0..topic.count()).filter(|number| hosted.dir_of(*number).is_some()) {
             if let Some(replica) = hosted.get(number) {
@@ -203,7 +203,7 @@ pub(super) struct Rates {
     pub(super) requests: f64,
 }
 
-impl Look {
+impl Snapshot {
     /// `None` with the first look.
     pub(super) fn rates(&self) -> Option<Rates> {
         let (before, now) = (&self.before.as_ref()?.totals, &self.totals);
@@ -229,8 +229,8 @@ impl Look {
     }
 
     /// What rates are made of, without the look before it, which it would keep in memory.
-    fn for_rates(&self) -> Look {
-        Look {
+    fn for_rates(&self) -> Snapshot {
+        Snapshot {
             at: self.at,
             totals: self.totals.clone(),
             topics: self.topics.clone(),

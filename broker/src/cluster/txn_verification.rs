@@ -23,7 +23,7 @@ const AGAIN_MAX: Duration = Duration::from_millis(100);
 pub(super) type Then = Box<dyn FnOnce(Vec<Result<(), Code>>) + Send>;
 
 /// A producer that wants to write records of its transaction.
-pub(crate) struct Question {
+pub(crate) struct VerifyRequest {
     pub(crate) id: TransactionalId,
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
@@ -35,7 +35,7 @@ pub(crate) struct Question {
     pub(crate) since: Instant,
 }
 
-impl QueuedRequest for Question {
+impl QueuedRequest for VerifyRequest {
     const LANE: Lane = Lane::Coordinator;
     type Key = TransactionalId;
 
@@ -45,8 +45,8 @@ impl QueuedRequest for Question {
 
     fn send_batch(
         to: &mut BrokerClient,
-        mut asked: BTreeMap<TransactionalId, Question>,
-    ) -> Vec<Question> {
+        mut asked: BTreeMap<TransactionalId, VerifyRequest>,
+    ) -> Vec<VerifyRequest> {
         let transactions = asked.values().map(transaction).collect();
         let request = AddPartitionsToTxnRequest::default().with_transactions(transactions);
         let response = to.call(&request).unwrap_or_default();
@@ -64,12 +64,12 @@ impl QueuedRequest for Question {
                 false => (question.then)(answers),
             }
         }
-        asked.into_values().for_each(Question::unanswered);
+        asked.into_values().for_each(VerifyRequest::unanswered);
         again
     }
 }
 
-impl Question {
+impl VerifyRequest {
     /// Tells the producer that no coordinator has answered.
     pub(crate) fn unanswered(self) {
         (self.then)(vec![Err(Code::CoordinatorNotAvailable); self.partitions.len()]);
@@ -87,7 +87,7 @@ pub(super) fn by_topic(
     topics.into_iter()
 }
 
-fn transaction(question: &Question) -> AddPartitionsToTxnTransaction {
+fn transaction(question: &VerifyRequest) -> AddPartitionsToTxnTransaction {
     let topics = by_topic(&question.partitions).map(|(name, numbers)| {
         AddPartitionsToTxnTopic::default().with_name(name).with_partitions(numbers)
     });
@@ -99,7 +99,7 @@ fn transaction(question: &Question) -> AddPartitionsToTxnTransaction {
         .with_topics(topics.collect())
 }
 
-fn answers(question: &Question, result: &AddPartitionsToTxnResult) -> Vec<Result<(), Code>> {
+fn answers(question: &VerifyRequest, result: &AddPartitionsToTxnResult) -> Vec<Result<(), Code>> {
     let topics = result.topic_results.iter();
     let codes = topics.flat_map(|topic| {
         let partitions = topic.results_by_partition.iter();
@@ -129,9 +129,9 @@ mod tests {
         AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
     };
 
-    fn open(id: &'static str, due: Instant) -> (Instant, Question) {
+    fn open(id: &'static str, due: Instant) -> (Instant, VerifyRequest) {
         let topic = TopicName(StrBytes::from_static_str("t"));
-        let question = Question {
+        let question = VerifyRequest {
             id: TransactionalId(StrBytes::from_static_str(id)),
             producer_id: 1,
             producer_epoch: 0,
@@ -157,7 +157,7 @@ mod tests {
         let batch = take_batch(open("a", now).1, &mut queue, now);
         assert_eq!(batch.keys().map(|id| id.as_str()).collect::<Vec<_>>(), ["a", "c"]);
         let left = queue.iter().map(|(_, job)| {
-            <dyn std::any::Any>::downcast_ref::<Question>(&**job).map(|left| left.id.as_str())
+            <dyn std::any::Any>::downcast_ref::<VerifyRequest>(&**job).map(|left| left.id.as_str())
         });
         assert_eq!(left.collect::<Vec<_>>(), [None, Some("b"), Some("a")]);
     }
