@@ -4,7 +4,7 @@
 //! | broker | a record is committed when |
 //! |---|---|
 //! | a single one | it is on the broker's disk |
-//! | a member of a cluster | it is on the broker's disk, all replicas in sync have it, and the broker still leads the partition |
+//! | a member of a cluster | it is on the broker's disk, the whole ISR has it, and the broker still leads the partition |
 
 #![forbid(unsafe_code)]
 

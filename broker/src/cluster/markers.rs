@@ -1,4 +1,5 @@
-//! WriteTxnMarkers: the coordinator of a transaction asks the leaders of its partitions to end it there.
+//! WriteTxnMarkers: the coordinator of a transaction asks the leaders of its partitions to end it there (Kafka:
+//! `TransactionMarkerChannelManager`).
 
 #![forbid(unsafe_code)]
 

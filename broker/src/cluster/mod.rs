@@ -1,4 +1,5 @@
-//! The broker as a member of an Apache Kafka cluster: the controllers are Kafka's, and decide.
+//! The broker as a member of an Apache Kafka cluster: the controllers are Kafka's, and decide (Kafka: `BrokerServer`). A single broker uses the
+//! image and the replicas alone.
 //!
 //! ```text
 //! controllers ─▶ log ─▶ image ─┬▶ api: what the cluster has
@@ -255,7 +256,7 @@ impl ClusterBroker {
     /// Tells the controllers that the broker stops, and waits until others lead what it leads.
     pub(crate) fn leave(&self) {
         if !self.running.heart.wait(Wish::Leave, LEAVE_TIME) {
-            tracing::warn!("the controllers did not answer that this broker may stop");
+            tracing::warn!("controlled shutdown timed out after {} s", LEAVE_TIME.as_secs());
         }
     }
 

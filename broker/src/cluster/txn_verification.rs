@@ -1,4 +1,5 @@
-//! AddPartitionsToTxn: asks the coordinators of transactions whether producers may write to partitions that this broker leads.
+//! AddPartitionsToTxn: asks the coordinators of transactions whether producers may write to partitions that this broker leads
+//! (Kafka: `AddPartitionsToTxnManager`).
 
 #![forbid(unsafe_code)]
 

@@ -23,7 +23,7 @@ const KNOWS_RACKS: i16 = 11;
 #[derive(Clone, Copy)]
 pub(super) struct Source {
     epoch: i32,
-    /// The logs of both sides part here: the last epoch that they share, and its end.
+    /// The logs of both sides diverge here: the last epoch that they share, and its end.
     diverging_epoch: Option<(i32, i64)>,
     /// Administrators have limited how fast it is copied.
     pub(super) is_throttled: bool,
@@ -88,7 +88,7 @@ impl Reader {
         let (mut is_throttled, mut preferred_replica) = (false, None);
         match self {
             Reader::Follower { id, epoch } => {
-                // What it has beyond the place where the logs part does not count.
+                // What it has beyond the place where the logs diverge does not count.
                 if diverging_epoch.is_none() {
                     replica.fetched(*id, *epoch, wanted.log_start, from)?;
                 }
@@ -130,7 +130,7 @@ impl Fetch {
             }
             found = self.find(wanted, from, partition, left, has_some)?;
         }
-        // The next leader may have cut off what was just read.
+        // The next leader may have truncated what was just read.
         let is_stale = replica.leads_or_follows(source.epoch).is_err();
         // A follower may lack records that the leader has, and the consumer would reset its offset.
         let is_for_leader = found.data.error_code == Code::OffsetOutOfRange.code()

@@ -1,4 +1,4 @@
-//! Makes images of the records that the metadata log hands on.
+//! Makes images of the records that the metadata log hands on (Kafka: `MetadataLoader`).
 
 #![forbid(unsafe_code)]
 

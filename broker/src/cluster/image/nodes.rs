@@ -1,4 +1,4 @@
-//! The brokers of the cluster, as they have registered.
+//! The brokers of the cluster, as they have registered (Kafka: `ClusterImage`).
 
 #![forbid(unsafe_code)]
 
@@ -62,7 +62,7 @@ impl Node {
         Some((endpoint.host.clone(), endpoint.port.into()))
     }
 
-    /// Whether its replicas may join those in sync, if it fetches them with this epoch. From Java brokers −1 means that they do not tell.
+    /// Whether its replicas may join the ISR, if it fetches them with this epoch. From Java brokers −1 means that they do not tell.
     pub(crate) fn may_join(&self, epoch: i64) -> bool {
         !self.is_fenced && !self.is_leaving && (epoch == self.epoch || epoch == -1)
     }
@@ -94,7 +94,7 @@ impl Node {
 pub(super) fn registered(nodes: &mut Nodes, id: BrokerId, epoch: i64) -> Result<&mut Node, Fault> {
     let node = nodes.get_mut(&id).filter(|node| node.epoch == epoch);
     node.ok_or_else(|| {
-        let why = "the metadata log changes a registration that there is not: broker";
+        let why = "a metadata record names the unknown registration of broker";
         Fault(format!("{why} {} with epoch {epoch}", id.0))
     })
 }

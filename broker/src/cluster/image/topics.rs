@@ -48,7 +48,7 @@ pub(crate) struct Partition {
     pub(crate) leader_epoch: i32,
     /// Each change of the partition has one.
     pub(crate) partition_epoch: i32,
-    /// Replicas that are not in sync, and may lead all the same (KIP-966).
+    /// Replicas that are not in the ISR, and may lead all the same (KIP-966).
     pub(crate) eligible: Vec<BrokerId>,
     pub(crate) last_known_eligible: Vec<BrokerId>,
 }

@@ -1,4 +1,4 @@
-//! AlterPartition: a leader asks the controller who is to be in sync.
+//! AlterPartition: a leader proposes a new ISR to the controller (Kafka: `AlterPartitionManager`).
 
 #![forbid(unsafe_code)]
 
@@ -40,7 +40,7 @@ type Outcome = Box<dyn FnOnce(&IsrProposal, Result<Answered, Code>) + Send>;
 const PARTITIONS_MAX: usize = 2_000;
 
 impl ReplicaContext {
-    /// Whether a follower may be in sync. The broker epoch is the one that it fetches with.
+    /// Whether a follower may be in the ISR. The broker epoch is the one that it fetches with.
     pub(super) fn may_join(&self, id: BrokerId, broker_epoch: i64) -> bool {
         let image = self.image.load();
         image.nodes.get(&id).is_some_and(|node| node.may_join(broker_epoch))

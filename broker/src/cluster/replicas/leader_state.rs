@@ -1,11 +1,12 @@
-//! What the leader of a partition knows of the other replicas, and what follows from it: the high watermark, and who is in sync.
+//! What the leader of a partition knows of the other replicas, and what follows from it: the high watermark and the ISR (Kafka: `PartitionState`
+//! and `Replica`).
 //!
 //! ```text
 //! a follower fetches ─▶ its position ─┬▶ high watermark ─▶ producers with acks=all
-//!                                     └▶ it may join ─▶ the controller is asked ─▶ it is in sync
+//!                                     └▶ it may join ─▶ the controller is asked ─▶ it is in the ISR
 //! ```
 //!
-//! A record is committed when every member of the *maximal* in-sync set has it: everybody who is in sync for the controller, and everybody
+//! A record is committed when every member of the *maximal* ISR has it: everybody whom the controller has in the ISR, and everybody
 //! whom the controller was asked to admit. It may have admitted them before it answers. Nothing here waits, and nothing calls others.
 
 #![forbid(unsafe_code)]
@@ -23,7 +24,7 @@ pub(super) struct Assignment {
     pub(super) isr: Vec<BrokerId>,
     /// The topic's `min.insync.replicas`.
     pub(super) min_isr: usize,
-    /// A replica that has not been at the end of the log for this long is not in sync (`replica.lag.time.max.ms`).
+    /// A replica that has not been at the end of the log for this long leaves the ISR (`replica.lag.time.max.ms`).
     pub(super) lag_max: Duration,
 }
 
@@ -74,7 +75,7 @@ pub(super) struct Fetched {
     pub(super) now: Instant,
 }
 
-/// What the controller is asked for: who is to be in sync, with the epochs of their brokers.
+/// What the controller is asked for: the new ISR, with the epochs of their brokers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct IsrProposal {
     pub(super) epoch: i32,
@@ -84,7 +85,7 @@ pub(super) struct IsrProposal {
 
 /// What the controller has answered.
 pub(super) enum Answered {
-    /// These are in sync now.
+    /// This is the ISR now.
     Done { partition_epoch: i32, isr: Vec<BrokerId> },
     /// One of them may not join. All stays as it was.
     Refused,
@@ -97,7 +98,7 @@ pub(super) struct LeaderState {
     /// Where the epoch begins.
     start: i64,
     now: Assignment,
-    /// Whom the controller was asked to have in sync, until it is known what became of that.
+    /// Whom the controller was asked to have in the ISR, until it is known what became of that.
     asked: Option<Vec<BrokerId>>,
     followers: BTreeMap<BrokerId, FollowerState>,
     /// Everything below is committed.
@@ -229,7 +230,7 @@ impl LeaderState {
             .map(|(id, _)| *id)
     }
 
-    /// How many replicas have to be in sync.
+    /// The smallest ISR that can commit a record.
     fn least(&self) -> usize {
         self.now.min_isr.min(self.now.replicas.len())
     }
@@ -256,7 +257,7 @@ impl LeaderState {
             return false;
         }
         let counts = |id: &BrokerId, follower: &FollowerState| {
-            // Who is about to join would else be behind again and again.
+            // Wait for a follower that is about to join the ISR, or it never catches up.
             let is_joining =
                 follower.may_join && follower.is_caught_up(durable, now, self.now.lag_max);
             is_joining || self.maximal().any(|member| member == id)
@@ -268,7 +269,7 @@ impl LeaderState {
         has_moved
     }
 
-    /// Asks for a change of those in sync, if one is due and none is under way: a follower has come so far that it may lead, or one has
+    /// Proposes a new ISR, if one is due and none is under way: a follower has come so far that it may lead, or one has
     /// not kept up.
     pub(super) fn ask(&mut self, log_end: i64, now: Instant) -> Option<IsrProposal> {
         if self.asked.is_some() {

@@ -88,8 +88,8 @@ impl<'a> Logs<'a> {
         self.has_removed = true;
         let (topic, number) = (name.topic(), name.partition());
         match dir.engine.delete_partition(topic, number) {
-            Ok(()) => tracing::info!(topic, number, "the replica is deleted"),
-            Err(error) => tracing::error!(topic, number, %error, "the replica is not deleted"),
+            Ok(()) => tracing::info!(partition = %name, "deleted the replica"),
+            Err(error) => tracing::error!(partition = %name, %error, "cannot delete the replica"),
         }
     }
 

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! image ─▶ roles ─▶ Replica ─┬ leads ── api: producers, consumers and followers ask it
-//!                            │            └─▶ leading: what is committed, who is in sync ─▶ asking ─▶ controller
+//!                            │            └─▶ leader_state: high watermark, ISR ─▶ alter_partition ─▶ controller
 //!                            └ follows ─▶ fetchers
 //! ```
 //!
@@ -15,7 +15,7 @@
 //! | `leader_state.rs` | what a leader knows of the other replicas |
 //! | `purgatory.rs` | requests that wait for them |
 //! | `verification_guards.rs` | producers of transactions that their coordinator has let in |
-//! | `alter_partition.rs` | asks the controller who is to be in sync |
+//! | `alter_partition.rs` | proposes a new ISR to the controller |
 //! | `roles.rs` | makes, leads, follows and deletes replicas as the metadata says |
 //! | `logs.rs` | finds and makes their logs, and renames strays |
 //! | `standing.rs`, `health.rs` | the rules for a replica with damage, a short log or a full disk |
@@ -219,12 +219,12 @@ impl Replicas {
         let _slots = self.all.write().remove(&topic.key);
     }
 
-    /// Whether administrators have limited how fast others copy a replica that are not in sync.
+    /// Whether administrators have limited how fast followers outside the ISR copy a replica.
     pub(crate) fn is_throttled(&self, replica: &Replica) -> bool {
         self.throttle.is_for(&self.context.image.load(), &replica.topic, replica.number)
     }
 
-    /// Whether these bytes of slowed replicas may go out now. If so, they count.
+    /// Whether these bytes of throttled replicas may go out now. If so, they count.
     pub(crate) fn may_send(&self, bytes: u64) -> bool {
         let may_send = !self.throttle.is_used_up(&self.context.image.load());
         if may_send {

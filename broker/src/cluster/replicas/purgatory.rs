@@ -1,4 +1,5 @@
-//! Requests that wait until the followers have reached an offset: producers for their records, and administrators for a deletion.
+//! Requests that wait until the followers have reached an offset: producers for their records, and administrators for a deletion
+//! (Kafka: `DelayedOperationPurgatory`).
 
 #![forbid(unsafe_code)]
 

@@ -1,6 +1,6 @@
 //! One replica: its log, and what this broker does with it (Kafka: `kafka.cluster.Partition`).
 //!
-//! A replica has three locks. `changing` is held while its role changes, and while a follower appends or cuts, so that an answer of an old leader
+//! A replica has three locks. `changing` is held while its role changes, and while a follower appends or truncates, so that an answer of an old leader
 //! never reaches the log of a new one. Whoever holds it may wait for the disk. `state` is held for moments, so that event loops can use it.
 //! `changing` comes first. `health` is held for moments, and comes last.
 //!
@@ -106,7 +106,7 @@ fn check_epoch(epoch: i32, asked: i32) -> Result<i32, Code> {
     }
 }
 
-/// What a change of the state brings for others. They are told when the lock is free.
+/// The effects of a change of the state. They are applied when the lock is free.
 #[derive(Default)]
 struct Effects {
     high_watermark: Option<i64>,
@@ -218,7 +218,7 @@ impl Replica {
         }
     }
 
-    /// The epoch to append records with. Producers that want all replicas to have them are refused if too few are in sync.
+    /// The epoch to append records with. Producers that want all replicas to have them are refused if the ISR is too small.
     pub(crate) fn may_append(&self, wants_all: bool) -> Result<LeaderEpoch, Code> {
         if let Some(epoch) = self.sole_epoch {
             return Ok(LeaderEpoch(epoch));
@@ -232,7 +232,7 @@ impl Replica {
         }
     }
 
-    /// Records that were appended in this epoch, up to `end`, are on disk here. Calls `then` at once, or with a time when all replicas in sync
+    /// Records that were appended in this epoch, up to `end`, are on disk here. Calls `then` at once, or with a time when all replicas of the ISR
     /// have them, too, and at this time at the latest.
     pub(crate) fn when_committed(
         self: &Arc<Replica>,
@@ -252,7 +252,7 @@ impl Replica {
             (Role::Leading(leading), Some(until)) if leading.epoch() == epoch.0 => {
                 state.waiting.add(end, until, then);
             }
-            // Another leader may have cut them off.
+            // Another leader may have truncated them.
             (_, Some(_)) => effects.answers.push((then, Err(Code::NotLeaderOrFollower))),
             (_, None) => effects.answers.push((then, Ok(()))),
         }
@@ -308,7 +308,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether a follower is in sync, as far as the controller has told.
+    /// Whether a follower is in the ISR, as far as the controller has told.
     pub(crate) fn is_in_isr(&self, id: BrokerId) -> bool {
         matches!(&self.state().role, Role::Leading(leading) if leading.is_in_isr(id))
     }
@@ -332,7 +332,7 @@ impl Replica {
         Some((last.filter(|_| epoch < now).unwrap_or(epoch), start))
     }
 
-    /// Where the log of somebody who has read up to `offset` parts from this one: the epoch that both have, and its end here. `epoch` is that of
+    /// Where the log of somebody who has read up to `offset` diverges from this one: the epoch that both have, and its end here. `epoch` is that of
     /// the last record that was read, or −1.
     ///
     /// # Errors
@@ -377,15 +377,15 @@ impl Replica {
     fn answered(self: &Arc<Replica>, to: &IsrProposal, answer: Result<Answered, Code>) {
         let partition = self.log.name();
         match &answer {
-            Ok(Answered::Done { isr, .. }) => {
+            Ok(Answered::Done { isr, partition_epoch }) => {
                 let isr: Vec<i32> = isr.iter().map(|id| id.0).collect();
-                tracing::info!(%partition, ?isr, "replicas that are in sync");
+                tracing::info!(%partition, leader_epoch = to.epoch, partition_epoch, "ISR changed to {isr:?}");
             }
             Ok(Answered::Refused | Answered::Superseded) => {
-                tracing::debug!(%partition, wanted = ?to, "the controller has not changed who is in sync");
+                tracing::debug!(%partition, proposal = ?to, "the controller has not accepted the proposed ISR");
             }
             Err(code) => {
-                tracing::warn!(%partition, ?code, "the controller is asked again who is in sync");
+                tracing::warn!(%partition, leader_epoch = to.epoch, ?code, "AlterPartition failed; retrying");
             }
         }
         let mut state = self.state();
@@ -406,7 +406,7 @@ impl Replica {
         leading.know_brokers(|id, epoch| self.context.may_join(id, epoch));
     }
 
-    /// Draws the conclusions of a change.
+    /// Advances the high watermark, completes waiting requests, and proposes a new ISR.
     fn settle(&self, state: &mut ReplicaState, effects: &mut Effects) {
         let ReplicaState { role: Role::Leading(leading), waiting, deleting, .. } = state else {
             return;

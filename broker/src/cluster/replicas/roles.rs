@@ -139,7 +139,7 @@ impl<'a> Roles<'a> {
                 }
                 Err(error) if self.failed.insert(topic.id) => {
                     let topic = topic.name.as_str();
-                    tracing::error!(topic, %error, "a replica is not served; it is tried again");
+                    tracing::error!(topic, %error, "cannot open a replica or give it its role; retrying");
                 }
                 Err(_) => {}
             }

@@ -151,7 +151,7 @@ fn change<R>(
         return Err((Code::SecurityDisabled, Some("No Authorizer is configured.".to_owned())));
     };
     authorizer.change(change).map_err(|error| {
-        tracing::error!(%error, "cannot write the file of rules");
+        tracing::error!(%error, "cannot write the file of ACLs");
         (Code::KafkaStorageError, Some("The broker cannot write its rules".to_owned()))
     })
 }
