@@ -29,7 +29,7 @@ pub(super) const KEYS: &[Key] = &[
     key("share.auto.offset.reset", Kind::Text, "latest", "",
         "A share group begins here in a new partition: latest, earliest, or by_duration:PT1H."),
     key("share.delivery.count.limit", DELIVERIES, "", "group.share.delivery.count.limit",
-        "A record is put aside after this many deliveries."),
+        "A record is archived after this many deliveries."),
     key("share.heartbeat.interval.ms", COUNT, "", "group.share.heartbeat.interval.ms",
         "Members of a share group send a heartbeat this often."),
     key("share.isolation.level", Kind::OneOf(&["read_committed", "read_uncommitted"]), "read_uncommitted", "",

@@ -93,7 +93,7 @@ const METRICS: &[Metric] = &[
     metric("paused_topics", None, Gauge, "Topics that delete and compact nothing, because a setting cannot be served", |look| One(look.paused.len() as u64)),
     metric("share_locked_records", None, Gauge, "Records that workers of a share group have now, by topic", |look| queues(look, 0)),
     metric("share_redelivered_records", None, Counter, "Records that a share group has given again, by topic", |look| queues(look, 1)),
-    metric("share_archived_records", None, Counter, "Records that a share group has put aside, by topic", |look| queues(look, 2)),
+    metric("share_archived_records", None, Counter, "Records that a share group has archived, by topic", |look| queues(look, 2)),
     metric("group_lag_records", None, Gauge, "Records that a group has not read yet, by topic", |look| {
         let lags = look.lags.iter();
         Each(lags.map(|((group, topic), lag)| (vec![("group", group.into()), ("topic", topic.into())], *lag)).collect())

@@ -34,7 +34,7 @@ pub(super) struct Snapshot {
     pub(super) topics: BTreeMap<String, TopicSnapshot>,
     /// How many records a group has not read yet, by group and topic.
     pub(super) lags: BTreeMap<(String, String), u64>,
-    /// For each share group and topic, the records that are locked now, that were given again, and that were put aside.
+    /// For each share group and topic, the records that are locked now, that were given again, and that were archived.
     pub(super) queues: BTreeMap<(String, String), [u64; 3]>,
     /// The topics that delete and compact nothing, with the settings that cannot be served.
     pub(super) paused: BTreeMap<String, String>,
