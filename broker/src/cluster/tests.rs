@@ -2,6 +2,9 @@
 
 #![forbid(unsafe_code)]
 
+#[path = "../../tests/scripted/node.rs"]
+mod scripted;
+
 use super::connection::{Address, ClientSecurity, Connection};
 use super::controllers::{ControllerChannel, Controllers, Leader};
 use super::forward::Forwarder;
@@ -14,10 +17,10 @@ use crate::configs::Membership;
 use crate::security::Principal;
 use crate::sync::Mutex;
 use crate::threads::Threads;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use loglane::Uuid;
 use loglane::format::{BatchBuilder, Codec, stamp};
-use loglane_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey};
+use loglane_protocol::messages::api_versions_response::FinalizedFeatureKey;
 use loglane_protocol::messages::fetch_response::{
     EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
     SnapshotId,
@@ -29,76 +32,26 @@ use loglane_protocol::messages::{
     RequestHeader, fetch_snapshot_response,
 };
 use loglane_protocol::{Message, ResponseError as Code, StrBytes};
+use scripted::Asked;
+pub(super) use scripted::written;
 use std::collections::VecDeque;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
 const LONG: Duration = Duration::from_secs(300);
 
-/// The API of a request, its version, and the request.
-pub(super) type Asked = (ApiKey, i16, Bytes);
-/// Gives the response, encoded.
-type Script = dyn Fn(Asked) -> BytesMut + Send + Sync;
-
 /// A controller that lasts as long as the process.
 pub(super) fn controller(script: impl Fn(Asked) -> BytesMut + Send + Sync + 'static) -> Address {
-    controller_with(api_versions, script)
+    controller_with(api_versions(), script)
 }
 
 fn controller_with(
-    api_versions: fn() -> ApiVersionsResponse,
+    api_versions: ApiVersionsResponse,
     script: impl Fn(Asked) -> BytesMut + Send + Sync + 'static,
 ) -> Address {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let script: Arc<Script> = Arc::new(script);
-    std::thread::spawn(move || {
-        for socket in listener.incoming() {
-            let script = Arc::clone(&script);
-            // It ends with the connection.
-            std::thread::spawn(move || serve(&mut socket.unwrap(), api_versions, &*script));
-        }
-    });
-    ("127.0.0.1".to_owned(), port)
-}
-
-fn serve(
-    socket: &mut TcpStream,
-    api_versions: fn() -> ApiVersionsResponse,
-    script: &Script,
-) -> Option<()> {
-    loop {
-        let mut size = [0; 4];
-        socket.read_exact(&mut size).ok()?;
-        let mut request = vec![0; u32::from_be_bytes(size) as usize];
-        socket.read_exact(&mut request).ok()?;
-        let mut request = Bytes::from(request);
-        let key = ApiKey::try_from((&request[..]).get_i16()).unwrap();
-        let version = (&request[2..]).get_i16();
-        let header = RequestHeader::decode(&mut request, key.request_header_version(version));
-        let body = match key {
-            ApiKey::ApiVersions => written(&api_versions(), version),
-            _ => script((key, version, request)),
-        };
-        // All but the first have a header of version 1.
-        let mut response = BytesMut::new();
-        let tags = usize::from(key != ApiKey::ApiVersions);
-        let size = u32::try_from(4 + tags + body.len()).unwrap();
-        response.extend_from_slice(&size.to_be_bytes());
-        response.extend_from_slice(&header.unwrap().correlation_id.to_be_bytes());
-        response.extend_from_slice(&[0][..tags]);
-        response.extend_from_slice(&body);
-        socket.write_all(&response).ok()?;
-    }
-}
-
-pub(super) fn written<M: Message>(message: &M, version: i16) -> BytesMut {
-    let mut bytes = BytesMut::new();
-    message.encode(&mut bytes, version).unwrap();
-    bytes
+    ("127.0.0.1".to_owned(), scripted::listen(api_versions, script))
 }
 
 fn api_versions() -> ApiVersionsResponse {
@@ -111,12 +64,8 @@ fn api_versions() -> ApiVersionsResponse {
         (ApiKey::BrokerRegistration, 4),
         (ApiKey::BrokerHeartbeat, 2),
     ];
-    let apis =
-        apis.map(|(key, max)| ApiVersion::default().with_api_key(key as i16).with_max_version(max));
     let feature = FinalizedFeatureKey::default().with_name("future.version".into());
-    ApiVersionsResponse::default()
-        .with_api_keys(apis.into())
-        .with_finalized_features(vec![feature.with_max_version_level(1)])
+    scripted::versions(&apis).with_finalized_features(vec![feature.with_max_version_level(1)])
 }
 
 pub(super) fn node() -> Arc<Node> {
@@ -449,12 +398,9 @@ fn a_registration_waits_for_the_end_of_the_last_one_and_says_why_it_is_refused()
 
 #[test]
 fn a_controller_that_is_too_old_gets_no_registration() {
-    let old = || {
-        let mut api_versions = api_versions();
-        let mut apis = api_versions.api_keys.iter_mut();
-        apis.find(|api| api.api_key == ApiKey::BrokerHeartbeat as i16).unwrap().max_version = 1;
-        api_versions
-    };
+    let mut old = api_versions();
+    let mut apis = old.api_keys.iter_mut();
+    apis.find(|api| api.api_key == ApiKey::BrokerHeartbeat as i16).unwrap().max_version = 1;
     let (tell, asked) = channel();
     let controllers = led_by(&controller_with(old, move |(key, version, _)| {
         tell.send(key).unwrap();

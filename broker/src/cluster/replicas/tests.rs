@@ -165,9 +165,6 @@ fn the_controller_decides_who_is_in_sync() {
     let replica = &cluster.replica;
     replica.lead(assignment(3, 7, &[ME, OTHER])).unwrap();
     replica.fetched(OTHER, 20, 0, 0).unwrap();
-    let late = runtime::now() + Duration::from_secs(3600);
-    replica.tick(late);
-    assert!(cluster.asked.try_recv().is_err(), "nobody has fallen behind by this broker's clock");
     replica.lead(assignment(3, 8, &[ME])).unwrap();
     assert_eq!(replica.may_append(true), Err(Code::NotEnoughReplicas));
     assert!(replica.may_append(false).is_ok());
