@@ -101,10 +101,10 @@ sim: ## a million simulated crashes, every fault at every I/O, planted bugs (SEE
 	LOGLANE_SIM_CRASHES=$(CRASHES) LOGLANE_SIM_LIVES=$(LIVES) $(CARGO) test --release -p loglane --lib -- --nocapture sim:: inspect::tests
 
 REQUESTS ?= 10000
-requests: ## send a broker REQUESTS random requests of each API and version (APIS=0,3: of these; SEED=n: others)
+requests: ## send a single broker and a member of a cluster REQUESTS random requests of each API and version (APIS=0,3: of these; SEED=n: others)
 	$(CARGO) build --profile quick --quiet -p loglane-cli
 	REQUESTS=$(REQUESTS) PROGRAM=$(abspath $(BUILT))/quick/loglane \
-		$(CARGO) test -p loglane-tests --test requests -- --nocapture any_request
+		$(CARGO) test -p loglane-tests --test requests -- --nocapture --test-threads 1 any_request
 
 CUTS_EXT4 ?= 10000
 CUTS_XFS ?= 1000

@@ -1,5 +1,7 @@
 //! Random requests for every API and version that `loglane serve` names: the broker stays the same process, in little memory, and serves
-//! others afterwards. Method: requests from a seed, whose bodies are random bytes, damaged messages, and messages with odd values.
+//! others afterwards. A single broker and a member of a cluster get the same requests.
+//!
+//! Method: requests from a seed, whose bodies are random bytes, damaged messages, and messages with odd values.
 //!
 //! | variable | |
 //! |---|---|
@@ -18,10 +20,14 @@
 mod client;
 #[path = "requests/fields.rs"]
 mod fields;
+#[path = "../../broker/tests/scripted/mod.rs"]
+mod scripted;
 #[path = "requests/sender.rs"]
 mod sender;
 
 use client::{Client, batch, produce, produced, text};
+use fields::{INTERNAL, TOPICS};
+use loglane::Uuid;
 use loglane_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
@@ -30,9 +36,10 @@ use loglane_protocol::messages::alter_user_scram_credentials_request::ScramCrede
 use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use loglane_protocol::messages::{
     AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterUserScramCredentialsRequest, ApiKey,
-    ApiVersionsRequest, FetchRequest, TopicName, TransactionalId,
+    ApiVersionsRequest, FeatureLevelRecord, FetchRequest, TopicName, TransactionalId,
 };
 use rustix::process::{Pid, Signal, kill_process};
+use scripted::Controller;
 use sender::Sender;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
@@ -40,17 +47,55 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+/// The broker may take this much memory, and [`PARTITION_KIB_MAX`] more for each partition that the requests have asked for.
 const MEMORY_MIB_MAX: u64 = 200;
+const PARTITION_KIB_MAX: u64 = 8;
 /// Clients that send at the same time, each other versions.
 const SENDERS: usize = 8;
+/// The client that comes after the random requests, and its topic. No request has this name.
+const LAST: &str = "last";
 
 #[test]
-fn any_request_leaves_the_broker_as_it_was() {
+fn any_request_leaves_a_single_broker_as_it_was() {
     let Some(program) = program() else { return };
     let dir = tempfile::tempdir().unwrap();
     let mut broker = Broker::start(&program, dir.path());
+    send_any_requests(&mut broker);
+    lift_quotas(broker.address);
+    serves_others(broker.address);
+    broker.stop();
+}
+
+/// Its controller is scripted, and refuses what is forwarded to it. So the topics stay as they are.
+#[test]
+fn any_request_leaves_a_member_of_a_cluster_as_it_was() {
+    let Some(program) = program() else { return };
+    let (dir, controller) = (tempfile::tempdir().unwrap(), Controller::start());
+    let mut state = controller.state();
+    state.refuses_envelopes = true;
+    let features = [
+        ("group.version", 1),
+        ("share.version", 2),
+        ("streams.version", 1),
+        ("transaction.version", 2),
+    ];
+    for (name, level) in features {
+        state.add(FeatureLevelRecord::default().with_name(name.into()).with_feature_level(level));
+    }
+    let others = ["__share_group_state", LAST];
+    for (name, id) in TOPICS.into_iter().chain(INTERNAL).chain(others).zip(200..) {
+        state.add_topic(name, Uuid::from_u128(id));
+    }
+    drop(state);
+    let mut broker = Broker::join(&program, dir.path(), &controller);
+    send_any_requests(&mut broker);
+    serves_others(broker.address);
+    broker.stop();
+}
+
+fn send_any_requests(broker: &mut Broker) {
     let versions = versions(broker.address);
     let requests = variable("REQUESTS").map_or(24, |count| count.parse().unwrap());
     let seed = variable("SEED").map_or(1, |seed| seed.parse().unwrap());
@@ -65,8 +110,14 @@ fn any_request_leaves_the_broker_as_it_was() {
             println!("{:?} {version}: {took:.1?}, {now} MiB", ApiKey::try_from(key).unwrap());
         }
     };
+    let mut partitions = 0;
     let are_right = std::thread::scope(|scope| {
         let senders: Vec<_> = (0..SENDERS).map(|_| scope.spawn(send)).collect();
+        // Some senders create partitions while others delete them.
+        while !senders.iter().all(|sender| sender.is_finished()) {
+            std::thread::sleep(Duration::from_millis(250));
+            partitions = partitions.max(broker.partitions());
+        }
         // All of them, since the end of the broker is the end of each.
         senders.into_iter().map(|sender| sender.join().is_ok()).fold(true, bool::min)
     });
@@ -74,11 +125,11 @@ fn any_request_leaves_the_broker_as_it_was() {
     let said = broker.said();
     assert!(broker.child.try_wait().unwrap().is_none() && !said.contains("panicked"), "{said}");
     assert!(are_right, "the lines above have the answer that is wrong");
-    serves_others(broker.address);
     let peak = broker.memory_mib("VmHWM:");
-    println!("{sent} requests of {} versions took {took:.1?}; peak {peak} MiB", versions.len());
-    assert!(peak < MEMORY_MIB_MAX, "the peak was {peak} MiB");
-    broker.stop();
+    let partitions = partitions.max(broker.partitions());
+    let memory = format!("peak {peak} MiB with up to {partitions} partitions");
+    println!("{sent} requests of {} versions took {took:.1?}; {memory}", versions.len());
+    assert!(peak < MEMORY_MIB_MAX + partitions * PARTITION_KIB_MAX / 1024, "{memory}");
 }
 
 /// Lists of a request take time for each element, not for each pair of elements: a client could keep a core busy for minutes otherwise.
@@ -153,12 +204,11 @@ fn versions(address: SocketAddr) -> Vec<(i16, i16)> {
     versions
 }
 
-/// A client makes a topic, writes to it and reads everything.
-fn serves_others(address: SocketAddr) {
+/// Gives the last client a quota of its own, which goes before those that the requests may have set for all clients.
+fn lift_quotas(address: SocketAddr) {
     let mut client = Client::connect(address);
-    client.id = "last";
-    // The quota of this client goes before those that the requests may have set for all clients.
-    let entity = [("user", "ANONYMOUS"), ("client-id", client.id)].map(|(kind, name)| {
+    client.id = LAST;
+    let entity = [("user", "ANONYMOUS"), ("client-id", LAST)].map(|(kind, name)| {
         EntityData::default().with_entity_type(text(kind)).with_entity_name(Some(text(name)))
     });
     let rates = ["producer_byte_rate", "consumer_byte_rate"]
@@ -166,15 +216,20 @@ fn serves_others(address: SocketAddr) {
     let entry = EntryData::default().with_entity(entity.into()).with_ops(rates.into());
     let quotas = AlterClientQuotasRequest::default().with_entries(vec![entry]);
     assert_eq!(client.call(&quotas, 1).entries[0].error_code, 0);
+}
 
-    client.make_topic("last");
+/// A client makes a topic if it is missing, writes to it and reads everything.
+fn serves_others(address: SocketAddr) {
+    let mut client = Client::connect(address);
+    client.id = LAST;
+    client.make_topic(LAST);
     let records = batch(&["one", "two", "three"]);
     for i in 0..10 {
-        let response = client.call(&produce("last", records.clone()), 12);
+        let response = client.call(&produce(LAST, records.clone()), 12);
         assert_eq!(produced(&response), (0, 3 * i));
     }
     let partition = FetchPartition::default().with_partition_max_bytes(1 << 20);
-    let topic = FetchTopic::default().with_topic(TopicName(text("last")));
+    let topic = FetchTopic::default().with_topic(TopicName(text(LAST)));
     let topics = vec![topic.with_partitions(vec![partition])];
     let fetch = FetchRequest::default().with_max_wait_ms(1_000).with_topics(topics);
     let response = client.call(&fetch, 12);
@@ -194,9 +249,22 @@ struct Broker {
 
 impl Broker {
     fn start(program: &Path, dir: &Path) -> Broker {
-        let mut child = Command::new(program)
-            .args(["serve", "--listen", "127.0.0.1:0", "--dir"])
-            .arg(dir.join("data"))
+        let mut serve = Command::new(program);
+        serve.args(["serve", "--listen", "127.0.0.1:0", "--dir"]).arg(dir.join("data"));
+        Broker::spawn(serve, dir)
+    }
+
+    fn join(program: &Path, dir: &Path, controller: &Controller) -> Broker {
+        let (data, properties) = (dir.join("data"), dir.join("server.properties"));
+        std::fs::create_dir(&data).unwrap();
+        std::fs::write(&properties, controller.format(&data)).unwrap();
+        let mut serve = Command::new(program);
+        serve.args(["serve", "--config"]).arg(properties);
+        Broker::spawn(serve, dir)
+    }
+
+    fn spawn(mut serve: Command, dir: &Path) -> Broker {
+        let mut child = serve
             .env_remove("RUST_LOG")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -213,6 +281,18 @@ impl Broker {
 
     fn said(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(self.dir.join("log")).unwrap()).into_owned()
+    }
+
+    /// The number of partitions that have a folder. That of a deleted partition has a suffix behind its number.
+    fn partitions(&self) -> u64 {
+        let names = std::fs::read_dir(self.dir.join("data"))
+            .unwrap()
+            .flatten()
+            .map(|entry| entry.file_name());
+        let is_partition = |name: &str| {
+            name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok())
+        };
+        names.filter(|name| name.to_str().is_some_and(is_partition)).count() as u64
     }
 
     /// What the kernel says of its memory.

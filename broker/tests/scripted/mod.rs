@@ -49,6 +49,8 @@ pub(crate) struct State {
     pub(crate) fenced_heartbeats: usize,
     /// Whether AlterPartition works. Otherwise only the test changes an ISR.
     pub(crate) accepts_isr: bool,
+    /// Whether each forwarded request gets an error. Otherwise only IncrementalAlterConfigs may come.
+    pub(crate) refuses_envelopes: bool,
     broker_epoch: i64,
     is_unfenced: bool,
     /// The partition epoch of partition 0 of each topic.
@@ -220,6 +222,9 @@ impl State {
 
     /// Stores forwarded settings without a check, as Kafka's controllers do with those of brokers.
     fn alter(&mut self, envelope: EnvelopeRequest) -> EnvelopeResponse {
+        if self.refuses_envelopes {
+            return EnvelopeResponse::default().with_error_code(Code::UnknownServerError.code());
+        }
         let mut data = envelope.request_data;
         let header = RequestHeader::decode(&mut data, 2).unwrap();
         let mut response = IncrementalAlterConfigsResponse::default();

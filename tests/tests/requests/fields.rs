@@ -8,7 +8,7 @@ use loglane_protocol::{Choose, StrBytes};
 use loglane_tests::Random;
 
 pub(crate) const TOPICS: [&str; 3] = ["first", "second", "third"];
-const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+pub(crate) const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 const GROUPS: [&str; 4] = ["readers", "writers", "transfer", "first"];
 const SETTINGS: [&str; 8] = [
     "retention.ms",

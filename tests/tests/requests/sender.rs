@@ -6,7 +6,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use loglane_protocol::Message as _;
 use loglane_protocol::messages::metadata_request::MetadataRequestTopic;
 use loglane_protocol::messages::{
-    ApiKey, InitProducerIdRequest, MetadataRequest, RequestHeader, TopicName,
+    ApiKey, CreateTopicsRequest, InitProducerIdRequest, MetadataRequest, RequestHeader, TopicName,
 };
 use loglane_tests::Random;
 use std::collections::VecDeque;
@@ -64,10 +64,13 @@ impl Sender {
         true
     }
 
-    /// Makes the topics that requests name, and a producer.
+    /// Waits for the changes of metadata that are queued. Then it makes the topics that requests name, and a producer.
     fn prepare(&mut self) -> bool {
         let Ok(socket) = TcpStream::connect(self.address) else { return false };
         let mut client = Client::over(socket);
+        // The broker carries out a change though its sender has not waited. On a slow disk thousands would queue up, until they fill
+        // `queued.max.request.bytes`, and decoded they take several times as much. This request is answered behind them.
+        client.call(&CreateTopicsRequest::default(), 7);
         let topics = TOPICS
             .map(|name| MetadataRequestTopic::default().with_name(Some(TopicName(text(name)))));
         let topics = client.call(&MetadataRequest::default().with_topics(Some(topics.into())), 12);
