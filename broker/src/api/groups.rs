@@ -231,7 +231,9 @@ fn list(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(),
         answer.send(&match groups.into_iter().collect::<Result<Vec<_>, Code>>() {
             Ok(groups) => {
                 let groups = groups.into_iter().flatten();
-                response.with_groups(groups.filter(|group| sees(&group.group_id)).collect())
+                let mut groups: Vec<_> = groups.filter(|group| sees(&group.group_id)).collect();
+                groups.sort_unstable_by(|one, other| one.group_id.cmp(&other.group_id));
+                response.with_groups(groups)
             }
             Err(code) => response.with_error_code(code.code()),
         });
