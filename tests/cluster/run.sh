@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs brokers of Loglane and of Apache Kafka with Kafka's controllers on 127.0.0.1, and troubles them. README.md lists the scenarios.
-# usage: run.sh SCENARIO...
+# usage: run.sh SCENARIO...      or run.sh --jars, which prints the folder with the jars of Kafka
 # Environment: PROGRAM=target/debug/loglane, KAFKA=4.4.0, KINDS="loglane loglane loglane" (or java), MINUTES=1, ROUNDS=20, WORK=target/cluster,
 #              FEATURE=share.version=0 (a level that new clusters do not have)
 set -euo pipefail
@@ -27,7 +27,8 @@ mkdir -p .cache/cluster
         "$JAVA_HOME/bin/javac" -J-XX:TieredStopAtLevel=1 -proc:none -Xlint:all,-path,-try,-classfile -Werror -cp "$lib/*" -d "$classes.new" tests/cluster/*.java
         mv "$classes.new" "$classes"
     fi
-) 9>.cache/cluster/lock
+) 9>.cache/cluster/lock >&2
+[ "$1" != --jars ] || { echo "$lib"; exit 0; }
 
 for scenario in "$@"; do
     alone=()

@@ -71,8 +71,9 @@ public class Suites {
             if (cluster.controllers.isEmpty() && Main.env("CONTROLLER", "own").equals("apart")) cluster.controllers.add(new Node(work, 100, "java"));
             cluster.settings.put("min.insync.replicas", 1);
             cluster.settings.remove("group.initial.rebalance.delay.ms");
-            // Loglane assigns partitions at once. Kafka runs these tests both with and without a pause between assignments.
-            Stream.of("consumer", "share").forEach(kind -> cluster.settings.put("group." + kind + ".assignment.interval.ms", 0));
+            // Kafka runs these tests both with and without a pause between assignments. During one, Loglane repeats the old assignment to
+            // a member that reports other tasks, and testDynamicGroupConfig would take that for the new one.
+            Stream.of("consumer", "share", "streams").forEach(kind -> cluster.settings.put("group." + kind + ".assignment.interval.ms", 0));
             if (defaults != null) Stream.of(defaults.serverProperties()).forEach(one -> cluster.settings.put(one.key(), one.value()));
             Stream.of(own.serverProperties()).forEach(one -> cluster.settings.put(one.key(), one.value()));
             Object test = method.getDeclaringClass().getConstructor(ClusterInstance.class).newInstance(StandIns.of(cluster.start()));

@@ -10,7 +10,8 @@ one() { # source, jars, number of the line, test, parameters
     local began=$SECONDS result=passed
     WORK=$work/$3 "$here/run.sh" "$1" "$2" "$4" --parameters "{\"metadata_quorum\":\"ISOLATED_KRAFT\"${5:+,$5}}" >"$work/$3.log" 2>&1 </dev/null ||
         result=FAILED
-    echo "$result in $((SECONDS - began)) s: line $3, ${4#*::}"
+    local parameters=${5//\"/}
+    echo "$result ${4#*::}${parameters:+[$parameters]} in $((SECONDS - began)) s: line $3"
     [ "$result" = passed ]
 }
 
