@@ -96,7 +96,8 @@ fn find_committed(
     isolation: Isolation,
 ) -> Result<Option<ListedOffset>, Code> {
     let log = &replica.log;
-    let is_behind = replica.epoch_start().is_some_and(|(_, start)| start > log.high_watermark().0);
+    let is_behind =
+        log.leader_epochs().last().is_some_and(|(_, start)| *start > log.high_watermark());
     if is_behind && asked.timestamp == LATEST {
         return Err(Code::OffsetNotAvailable);
     }

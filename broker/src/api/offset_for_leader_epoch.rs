@@ -5,6 +5,7 @@
 use super::Api;
 use crate::broker::Broker;
 use crate::security::{Access, Operation};
+use loglane::LeaderEpoch;
 use loglane_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use loglane_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
@@ -43,12 +44,12 @@ fn end_of(
     let replica = broker.replica_for(access, Operation::Describe, topic, asked.partition);
     let end = replica.and_then(|replica| {
         replica.leads(asked.current_leader_epoch)?;
-        Ok(replica.end_of_epoch(asked.leader_epoch))
+        Ok(replica.log.end_offset_for_epoch(LeaderEpoch(asked.leader_epoch)))
     });
     let result = EpochEndOffset::default().with_partition(asked.partition);
     let result = result.with_leader_epoch(-1).with_end_offset(-1);
     match end {
-        Ok(Some((epoch, end))) => result.with_leader_epoch(epoch).with_end_offset(end),
+        Ok(Some((epoch, end))) => result.with_leader_epoch(epoch.0).with_end_offset(end.0),
         Ok(None) => result,
         Err(code) => result.with_error_code(code.code()),
     }

@@ -134,11 +134,6 @@ impl LeaderState {
         self.now.epoch
     }
 
-    /// The offset at which the epoch began.
-    pub(super) fn start(&self) -> i64 {
-        self.start
-    }
-
     pub(super) fn high_watermark(&self) -> i64 {
         self.high_watermark
     }

@@ -313,25 +313,6 @@ impl Replica {
         matches!(&self.state().role, Role::Leading(leading) if leading.is_in_isr(id))
     }
 
-    /// The epoch in which this broker leads a replicated partition, and the offset at which it began.
-    pub(crate) fn epoch_start(&self) -> Option<(i32, i64)> {
-        match &self.replication.get()?.state.lock().role {
-            Role::Leading(leading) => Some((leading.epoch(), leading.start())),
-            _ => None,
-        }
-    }
-
-    /// The latest leader epoch up to `epoch`, and the offset at which it ends. `None` for an epoch that this replica does not know yet.
-    pub(crate) fn end_of_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
-        if let Some((known, end)) = self.log.end_offset_for_epoch(LeaderEpoch(epoch)) {
-            return Some((known.0, end.0));
-        }
-        // A log that was parked has forgotten the epochs behind its last record.
-        let (now, start) = self.epoch_start().filter(|(now, _)| (0..=*now).contains(&epoch))?;
-        let last = self.log.leader_epoch().map(|last| last.0).filter(|last| *last <= epoch);
-        Some((last.filter(|_| epoch < now).unwrap_or(epoch), start))
-    }
-
     /// Where the log of somebody who has read up to `offset` diverges from this one: the epoch that both have, and its end here. `epoch` is that of
     /// the last record that was read, or −1.
     ///
@@ -341,9 +322,11 @@ impl Replica {
         if epoch < 0 {
             return Ok(None);
         }
-        match self.end_of_epoch(epoch) {
+        match self.log.end_offset_for_epoch(LeaderEpoch(epoch)) {
             None => Err(Code::OffsetOutOfRange),
-            Some((known, end)) => Ok((known < epoch || end < offset).then_some((known, end))),
+            Some((LeaderEpoch(known), Offset(end))) => {
+                Ok((known < epoch || end < offset).then_some((known, end)))
+            }
         }
     }
 

@@ -226,19 +226,27 @@ fn deadlines_pass_without_the_thread_that_gives_roles() {
 }
 
 #[test]
-fn a_leader_whose_log_was_parked_knows_the_epochs_without_records() {
+fn a_parked_log_is_opened_for_a_request_and_keeps_an_epoch_without_records() {
     let cluster = cluster();
     let replica = &cluster.replica;
+    let disk = Arc::new(Pool::new(&crate::threads::Threads::new(|why| unreachable!("{why}"))));
+    let replicas = Arc::new(Replicas::empty(Vec::new(), (ME, 10), &Arc::default(), &disk));
+    insert(&mut replicas.all.write(), Arc::clone(replica));
+    let (name, id) = (replica.topic.clone(), replica.topic_id);
+    let partitions = crate::cluster::image::Partition::all_on(ME, 2);
+    let topic = Arc::new(Topic { name, id, key: id, partitions });
     replica.lead(assignment(3, 1, &[ME, OTHER])).unwrap();
     let _told = cluster.produce();
     replica.lead(assignment(5, 2, &[ME, OTHER])).unwrap();
-    let ends = || [3, 4, 5, 6].map(|epoch| replica.end_of_epoch(epoch));
-    let expected = [Some((3, 1)), Some((3, 1)), Some((5, 1)), None];
-    assert_eq!(ends(), expected);
     while !replica.log.is_parked() {
         replica.dir.engine.park_idle(Duration::ZERO).unwrap();
     }
-    replica.log.open_log().unwrap();
-    assert_eq!(ends(), expected);
-    assert_eq!(replica.epoch_start(), Some((5, 1)));
+    let is_open = |number| replicas.of(&topic).if_open(number).map(|open| open.is_some());
+    let elsewhere = Err(Code::NotLeaderOrFollower);
+    assert_eq!([0, 1, 2].map(is_open), [Ok(false), elsewhere, Err(Code::UnknownTopicOrPartition)]);
+    let (tell, told) = channel();
+    replicas.with_open(&topic, 0, move |opened| tell.send(opened.is_ok()).unwrap());
+    assert_eq!((told.recv(), is_open(0)), (Ok(true), Ok(true)));
+    // This follower has led in epoch 4, and has appended nothing.
+    assert_eq!(replica.diverges(1, 4), Ok(Some((3, 1))));
 }
