@@ -51,6 +51,8 @@ pub(crate) enum Bug {
     SourcesBeforeNames,
     /// A restart removes the sources of a compacted segment whose names only the page cache may have.
     RestartBelievesNames,
+    /// A compaction makes files beside the names of an earlier swap that only the page cache may have.
+    CompactionBelievesNames,
     /// A truncation begins before what it is about to do is on disk.
     IntentUnsynced,
     /// What a truncation was about to do is taken back before it is done.

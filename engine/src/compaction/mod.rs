@@ -48,6 +48,7 @@ use crate::error::{Error, Result};
 use crate::format::Rewriter;
 use crate::io::Disk;
 use crate::log::{LogShared, SwapRequest, SwapState};
+use crate::planted::{Bug, planted};
 use crate::producers::ProducerState;
 use crate::segment::Segment;
 use compactor::Throttle;
@@ -127,7 +128,7 @@ pub(crate) fn compact(
         if plan.is_clean() {
             return Ok(Outcome::Done(run));
         }
-        if run.passes == 0 {
+        if run.passes == 0 && !planted(Bug::CompactionBelievesNames) {
             // A killed process may have left the last renames of a swap unsynced. If a power cut undid them and kept a new
             // `.cleaned` file, recovery would drop that swap as unfinished, though its sources are gone.
             tools.disk.sync_dir(&shared.dir).map_err(|e| Error::io("sync", &shared.dir, e))?;

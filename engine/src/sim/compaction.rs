@@ -287,14 +287,16 @@ fn busy_steps_hold_without_a_bug() {
 }
 
 /// The newest value of each key.
-fn newest(partition: &Partition) -> BTreeMap<Vec<u8>, Option<Vec<u8>>> {
+type Newest = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+
+fn newest(partition: &Partition) -> Newest {
     let records = read(partition, partition.log_start_offset().0, 1 << 20);
     records.into_iter().map(|record| (record.key, record.value)).collect()
 }
 
-/// Kills the process at an I/O of a compaction, and cuts the power at every I/O of the restart after it: each key
-/// must still have its newest value. True if the compaction was over before.
-fn killed_at(seed: u64, at: u64) -> bool {
+/// Kills the process at an I/O of a compaction. Returns the machine, the newest value of each key, and whether the compaction was over
+/// before.
+fn kill_compaction(seed: u64, at: u64) -> (Machine, Newest, bool) {
     let mut machine = Machine::new(seed, 1 << 20, 1_024);
     let partition = machine.partition();
     for round in 0..12_u8 {
@@ -311,6 +313,13 @@ fn killed_at(seed: u64, at: u64) -> bool {
     let is_over = partition.compact().is_ok();
     drop(partition);
     machine.engine.take().unwrap().abandon();
+    (machine, before, is_over)
+}
+
+/// Kills the process at an I/O of a compaction, and cuts the power at every I/O of the restart after it: each key
+/// must still have its newest value. True if the compaction was over before.
+fn killed_at(seed: u64, at: u64) -> bool {
+    let (machine, before, is_over) = kill_compaction(seed, at);
     for then in 0.. {
         let world = machine.world.crashed_copy(CrashKind::Process, seed << 32 | then);
         world.clear_faults();
@@ -350,6 +359,47 @@ fn a_kill_in_a_compaction_and_a_power_cut_in_the_restart_after_it_lose_no_key() 
     let (seed, at) = caught.expect("the twin was not caught");
     // Without the bug the same life loses nothing.
     killed_at(seed, at);
+}
+
+/// Kills the process at an I/O of a compaction, and cuts the power while the next compaction begins. True if a key loses its newest value.
+fn is_lost_in_next_compaction(at: u64) -> bool {
+    let (machine, before, _) = kill_compaction(1, at);
+    let opened = |world: SimWorld| {
+        world.clear_faults();
+        let mut machine = Machine { world, engine: None, ..machine };
+        machine.open();
+        machine
+    };
+    // The compaction reads the keys, and then writes its first files.
+    (0..60).step_by(3).any(|then| {
+        let mut restarted = opened(machine.world.crashed_copy(CrashKind::Process, then));
+        let partition = restarted.partition();
+        restarted.world.cut_at(restarted.world.ios() + then, CrashKind::Power);
+        assert!(partition.compact().is_ok() || restarted.world.died().is_some());
+        drop(partition);
+        restarted.engine.take().unwrap().abandon();
+        // Which names a power cut takes back is the seed's.
+        (0..4).any(|seed| {
+            let mut after =
+                opened(restarted.world.crashed_copy(CrashKind::Power, then << 8 | seed));
+            let is_lost = newest(&after.partition()) != before;
+            after.engine.take().unwrap().abandon();
+            is_lost
+        })
+    })
+}
+
+/// After the kill the last renames of a swap may be in the page cache only. A power cut can undo them, and keep the files that the next
+/// compaction has made.
+#[test]
+fn a_kill_at_the_end_of_a_compaction_and_a_power_cut_in_the_next_one_lose_no_key() {
+    let ios = (0..).find(|at| kill_compaction(1, *at).2).unwrap();
+    let first_loss = || (ios - 25..ios).find(|at| is_lost_in_next_compaction(*at));
+    assert_eq!(first_loss(), None);
+    plant(Some(Bug::CompactionBelievesNames));
+    let caught = first_loss();
+    plant(None);
+    assert!(caught.is_some(), "the planted bug was not caught");
 }
 
 #[test]
