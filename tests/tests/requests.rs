@@ -288,6 +288,7 @@ impl Broker {
         let names = std::fs::read_dir(self.dir.join("data"))
             .unwrap()
             .flatten()
+            .filter(|entry| entry.path().is_dir())
             .map(|entry| entry.file_name());
         let is_partition = |name: &str| {
             name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok())
