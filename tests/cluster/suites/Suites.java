@@ -1,6 +1,9 @@
+import java.io.IOException;
 import java.io.PrintStream;
+import java.io.UncheckedIOException;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.Method;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.Comparator;
@@ -58,6 +61,17 @@ public class Suites {
             var places = Stream.of(cause.getStackTrace()).filter(place -> place.getClassName().equals(method.getDeclaringClass().getName()));
             Main.say("FAILED " + name + " at lines " + places.map(StackTraceElement::getLineNumber).toList() + ": " + cause);
             FAILED.incrementAndGet();
+        }
+        deleteData(work.resolve(name));
+    }
+
+    /** Deletes the data of a test's nodes, and keeps their logs. With journals and reserved space, all tests together take more than 30 GB. */
+    private static void deleteData(Path work) {
+        try (var files = Files.walk(work)) {
+            var data = files.filter(file -> work.relativize(file).getNameCount() > 1 && work.relativize(file).getName(1).toString().startsWith("disk"));
+            for (Path file : data.sorted(Comparator.reverseOrder()).toList()) Files.delete(file);
+        } catch (IOException | UncheckedIOException fault) {
+            Main.say("cannot delete the data in " + work + ": " + fault);
         }
     }
 
