@@ -7,7 +7,7 @@ use crate::checkpoint::PARTITION_METADATA;
 use crate::error::{Error, Result};
 use crate::folders;
 use crate::format::BatchFault;
-use crate::io::{Disk, EntryKind};
+use crate::io::{Disk, EntryKind, OpenMode};
 use crate::log::LogShared;
 use crate::offset::Offset;
 use crate::recovery::is_other_format;
@@ -101,11 +101,19 @@ fn keep(log: &LogShared, segments: &[&Arc<Segment>], kept: &mut Vec<PathBuf>) ->
     let id = log.topic_id.map(|_| log.dir.join(PARTITION_METADATA));
     for file in segments.iter().map(|segment| segment.path()).chain(id.as_deref()) {
         let to = folder.join(file.file_name().unwrap_or_default());
-        disk.link(file, &to).map_err(|e| Error::io("link", file, e))?;
+        // Not every file system has hard links.
+        let kept = disk.link(file, &to).or_else(|_| copy(disk.as_ref(), file, &to));
+        kept.map_err(|e| Error::io("link or copy", file, e))?;
     }
     [&folder, dir]
         .iter()
         .try_for_each(|dir| disk.sync_dir(dir).map_err(|e| Error::io("sync", dir, e)))
+}
+
+fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> std::io::Result<()> {
+    let (from, to) = (disk.open(from, OpenMode::Read)?, disk.open(to, OpenMode::CreateNew)?);
+    to.copy_from(from.as_ref(), from.len()?)?;
+    to.sync_data()
 }
 
 /// Removes the files that tell of missing segments from `base` on. They would be true again when the log has grown past them.
