@@ -70,12 +70,12 @@ impl Machine {
         clock.advance(time.saturating_sub(clock.monotonic()));
     }
 
-    /// Opens an engine on a disk of this machine. It works while it is called, and in [`Machine::step`].
+    /// Opens an engine on a disk of this machine. It works while it is called, and in [`Machine::step`]. The options are not
+    /// checked, so that journals can be smaller than on a real disk.
     ///
     /// # Errors
     /// As [`Engine::open_with`].
     pub fn open(&self, disk: Arc<dyn Disk>, options: EngineOptions) -> Result<Engine> {
-        options.check()?;
         let engine = Engine::open_on(options, disk, None, Threads::Caller)?;
         let core = &engine.core;
         [&core.timers, &core.housekeeping, &core.low_priority]
