@@ -274,6 +274,16 @@ impl Fetcher {
         match finished {
             // It does not follow this leader any more.
             None => {}
+            // The next fetch would get the same response at once.
+            Some(Ok(_))
+                if data.diverging_epoch.epoch >= 0
+                    && replica.log.log_end_offset() == fetch.from =>
+            {
+                self.postpone(
+                    fetch,
+                    &"the log diverges from the leader's, and truncating it has removed nothing",
+                );
+            }
             Some(Ok(Copied::Unusable)) => {
                 self.postpone(fetch, &copying::why_unusable(*epoch, data))
             }
