@@ -100,6 +100,9 @@ LIVES ?= 100000
 sim: ## a million simulated crashes, every fault at every I/O, planted bugs (SEED=n runs one life again)
 	LOGLANE_SIM_CRASHES=$(CRASHES) LOGLANE_SIM_LIVES=$(LIVES) $(CARGO) test --release -p loglane --lib -- --nocapture sim:: inspect::tests
 
+sim-cluster: ## LIVES simulated lives of three real brokers under faults, and planted bugs (SEED=n runs one life again)
+	LOGLANE_SIM_LIVES=$(LIVES) $(CARGO) test --profile sim -p loglane-broker --lib -- --nocapture $(if $(SEED),sim::tests::no_life,sim::)
+
 REQUESTS ?= 10000
 requests: ## send a single broker and a member of a cluster REQUESTS random requests of each API and version (APIS=0,3: of these; SEED=n: others)
 	$(CARGO) build --profile quick --quiet -p loglane-cli
@@ -182,4 +185,4 @@ clean: ## remove what was built
 	rm -rf target .cache fuzz/target
 
 .PHONY: help demo serve cluster protocol kafka-names static image plot plot-durable bench-compaction bench-peers bench-hot instructions flame test test-all check unit bindings go java raft-crash raft-bench \
-	kafka-agent kafka kafka-cluster kafka-test loom fuzz-slice fuzz sim requests crash header install-c dist-go dist-java dist-c dist docs clean
+	kafka-agent kafka kafka-cluster kafka-test loom fuzz-slice fuzz sim sim-cluster requests crash header install-c dist-go dist-java dist-c dist docs clean

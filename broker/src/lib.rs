@@ -37,6 +37,7 @@
     allow(
         clippy::disallowed_methods,
         clippy::disallowed_types,
+        clippy::cast_possible_truncation,
         reason = "tests may use real time and threads; the build without them checks the rest"
     )
 )]
@@ -66,6 +67,7 @@ mod listener;
 pub mod metadata;
 mod monitor;
 mod net;
+mod planted;
 mod pool;
 mod properties;
 mod recovery;
@@ -73,6 +75,8 @@ mod runtime;
 mod security;
 mod server;
 mod shares;
+#[cfg(test)]
+mod sim;
 mod store;
 mod sync;
 mod threads;

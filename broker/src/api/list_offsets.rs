@@ -7,6 +7,7 @@ use crate::broker::Broker;
 use crate::cluster::Replica;
 use crate::error::code_of;
 use crate::net::Responder;
+use crate::planted::{Bug, planted};
 use crate::security::{Access, Operation};
 use loglane::{Isolation, ListedOffset, OffsetQuery};
 use loglane_protocol::ResponseError as Code;
@@ -98,7 +99,7 @@ fn find_committed(
     let log = &replica.log;
     let is_behind =
         log.leader_epochs().last().is_some_and(|(_, start)| *start > log.high_watermark());
-    if is_behind && asked.timestamp == LATEST {
+    if is_behind && asked.timestamp == LATEST && !planted(Bug::EndOffsetGoesBack) {
         return Err(Code::OffsetNotAvailable);
     }
     let query = OffsetQuery::from_kafka(asked.timestamp).ok_or(Code::UnsupportedVersion)?;

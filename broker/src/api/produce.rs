@@ -12,6 +12,7 @@ use crate::cluster::Replica;
 use crate::error::code_of;
 use crate::leader::{Leader, Uncommitted};
 use crate::net::Responder;
+use crate::planted::{Bug, planted};
 use crate::runtime;
 use crate::security::{Access, Operation};
 use crate::sync::Mutex;
@@ -300,7 +301,8 @@ impl PendingProduce {
             responses: Mutex::new(responses),
             answer: Mutex::new(Some(answer)),
             wants_response: request.acks != 0,
-            until: (request.acks == ACKS_ALL).then(|| runtime::now() + timeout),
+            until: (request.acks == ACKS_ALL && !planted(Bug::AcksAllAsOne))
+                .then(|| runtime::now() + timeout),
             throttle_ms,
         })
     }

@@ -5,6 +5,7 @@
 use super::{Dir, End, Node};
 use crate::error::Error;
 use crate::file;
+use crate::planted::{Bug, planted};
 use crate::runtime;
 use std::io;
 use std::path::PathBuf;
@@ -65,6 +66,7 @@ impl LastRun {
         run.note_incomplete(run.is_suspect)?;
         let first = epochs.first().copied().flatten();
         run.broker_epoch = first.filter(|_| epochs.iter().all(|epoch| *epoch == first));
+        run.broker_epoch.take_if(|_| planted(Bug::WipedBrokerLeads));
         Ok(run)
     }
 

@@ -19,6 +19,7 @@
 use super::append::{AppendError, Change, batches, coordinator_code};
 use super::partition::CoordinatorShard;
 use super::shard_context::ShardContext;
+use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use loglane::Offset;
 use loglane_protocol::ResponseError as Code;
@@ -318,7 +319,11 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
         let Writes { written, unwritten, .. } = std::mem::replace(&mut self.log.writes, resigned);
         let all = written.into_iter().map(|(_, write)| write).chain(unwritten);
         for answer in all.filter_map(|write| write.answer) {
-            answer(self, Err(Code::NotCoordinator));
+            let refuses = planted(Bug::ResignedCoordinatorRefuses);
+            answer(
+                self,
+                Err(if refuses { Code::InvalidProducerIdMapping } else { Code::NotCoordinator }),
+            );
         }
     }
 }

@@ -28,6 +28,8 @@ mod request_memory;
 mod responder;
 mod response;
 mod response_memory;
+#[cfg(test)]
+pub(crate) mod simulated;
 mod stream;
 mod traffic;
 

@@ -141,6 +141,21 @@ impl Response {
         Ok(false)
     }
 
+    /// All of it, as a socket would get it.
+    #[cfg(test)]
+    pub(super) fn into_bytes(mut self) -> loglane::Result<bytes::Bytes> {
+        self.seal();
+        let (mut all, mut from) = (Vec::new(), 0);
+        for (position, lease) in &self.leases {
+            all.extend_from_slice(&self.bytes[std::mem::replace(&mut from, *position)..*position]);
+            let mut records = vec![0; lease.bytes() as usize];
+            lease.copy(0, &mut records)?;
+            all.append(&mut records);
+        }
+        all.extend_from_slice(&self.bytes[from..]);
+        Ok(all.into())
+    }
+
     fn send_plain(&mut self, to: &TcpStream) -> io::Result<bool> {
         loop {
             let lease = self.leases.get(self.next);

@@ -8,6 +8,7 @@
 use super::{CachedPartition, Fetch, PartitionResult, closed};
 use crate::broker::Broker;
 use crate::cluster::{AtDamage, LogEnd, Replica};
+use crate::planted::{Bug, planted};
 use crate::security::{Access, Operation};
 use crate::topics::{Topic, TopicKey};
 use loglane::Partition;
@@ -89,7 +90,7 @@ impl Reader {
         match self {
             Reader::Follower { id, epoch } => {
                 // What it has beyond the place where the logs diverge does not count.
-                if diverging_epoch.is_none() {
+                if diverging_epoch.is_none() || planted(Bug::DivergingFetchCounts) {
                     replica.fetched(*id, *epoch, wanted.log_start, from)?;
                 }
                 is_throttled = !replica.is_in_isr(*id) && broker.replicas.is_throttled(replica);
@@ -131,7 +132,8 @@ impl Fetch {
             found = self.find(wanted, from, partition, left, has_some)?;
         }
         // The next leader may have truncated what was just read.
-        let is_stale = replica.leads_or_follows(source.epoch).is_err();
+        let is_stale =
+            replica.leads_or_follows(source.epoch).is_err() && !planted(Bug::DeposedLeaderServes);
         // A follower may lack records that the leader has, and the consumer would reset its offset.
         let is_for_leader = found.data.error_code == Code::OffsetOutOfRange.code()
             && replica.leads(source.epoch).is_err();
@@ -154,6 +156,7 @@ impl Fetch {
         // A consumer may have read further at another replica. It would reset its offset if it heard that the log has no such record.
         let is_ahead = || wanted.from > log.high_watermark() && wanted.from <= log.log_end_offset();
         let data = match (source.diverging_epoch, source.preferred_replica) {
+            (Some(_), _) if planted(Bug::NoDivergingEpoch) => wanted.data(),
             (Some((epoch, end)), _) => {
                 let diverging_epoch =
                     EpochEndOffset::default().with_epoch(epoch).with_end_offset(end);

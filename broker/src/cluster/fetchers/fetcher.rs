@@ -8,6 +8,7 @@ use crate::cluster::replicas::{FetchMode, Replica};
 use crate::cluster::replication::Replication;
 use crate::cluster::sender::{Broker, BrokerClient};
 use crate::collections::HashMap;
+use crate::planted::{Bug, planted};
 use crate::runtime;
 use crate::sync::{Condvar, Mutex, channel};
 use loglane::format::Batch;
@@ -336,7 +337,7 @@ impl Fetcher {
         let PartitionFetchState { replica, epoch, .. } = &fetch.follower;
         let changed = if end < fetch.from && fetch.is_probe {
             Some(replica.truncate_at_damage(*epoch))
-        } else if end < fetch.from {
+        } else if end < fetch.from && !planted(Bug::LongerLogKept) {
             fetch.change(|log| copying::truncate_to(log, end, "it is longer than the leader's"))
         } else {
             let Some(start) = list(EARLIEST)? else { return Ok(()) };

@@ -13,6 +13,7 @@
 #![forbid(unsafe_code)]
 
 use super::standing::{Leader, Peer, Standing};
+use crate::planted::{Bug, planted};
 use loglane::{DamageTruncation, Offset};
 use loglane_protocol::messages::BrokerId;
 use std::collections::BTreeMap;
@@ -81,11 +82,14 @@ pub(super) enum Recovery {
 
 impl Health {
     pub(super) fn new(is_incomplete: bool) -> Health {
+        let is_incomplete = is_incomplete && !planted(Bug::WipedBrokerLeads);
         Health { is_incomplete, ..Health::default() }
     }
 
     /// Takes over the state of the log, the disk and the metadata.
     pub(super) fn update(&mut self, damage: Option<Offset>, is_disk_full: bool, now: &Standing) {
+        let damage = damage.filter(|_| !planted(Bug::DamageIgnored));
+        let is_disk_full = is_disk_full && !planted(Bug::FullDiskKeepsLeading);
         (self.damage, self.is_disk_full) = (damage, is_disk_full);
         self.is_incomplete &= !(self.has_caught_up && now.is_in_isr);
         let is_impaired = damage.is_some() || is_disk_full;

@@ -5,6 +5,7 @@
 use crate::cluster::image::Topic;
 use crate::cluster::{Dir, Image};
 use crate::collections::HashMap;
+use crate::planted::{Bug, planted};
 use loglane::{Error, Partition, Result, SettingsChange, TopicPartition, Uuid};
 use loglane_protocol::messages::BrokerId;
 use std::sync::Arc;
@@ -52,7 +53,9 @@ impl<'a> Logs<'a> {
                 let topic = image.topics.by_name(name.topic());
                 let number = i32::try_from(name.partition()).unwrap_or(-1);
                 let partition = topic.and_then(|topic| topic.partitions.get(&number));
-                if !partition.is_some_and(|partition| partition.replicas.contains(&me)) {
+                if !partition.is_some_and(|partition| {
+                    partition.replicas.contains(&me) || planted(Bug::StrayKept)
+                }) {
                     self.strays.push((Arc::clone(dir), name, NOT_ASSIGNED));
                 }
             }

@@ -15,6 +15,7 @@ use super::purgatory::{Purgatory, Then};
 use super::verification_guards::VerificationGuards;
 use crate::cluster::Dir;
 use crate::cluster::image::Topic;
+use crate::planted::{Bug, planted};
 use crate::runtime;
 use crate::sync::{Mutex, MutexGuard};
 use loglane::{LeaderEpoch, Offset, Partition, Uuid};
@@ -395,7 +396,23 @@ impl Replica {
             return;
         };
         let now = runtime::now();
-        let has_moved = leading.commit(self.log.durable_offset().0, now);
+        let Offset(durable) = match planted(Bug::LogEndAsDurable) {
+            true => self.log.log_end_offset(),
+            false => self.log.durable_offset(),
+        };
+        let has_moved = leading.commit(durable, now);
+        debug_assert!(
+            leading.high_watermark() <= self.log.log_end_offset().0,
+            "the high watermark is past the log end"
+        );
+        debug_assert!(
+            !has_moved || leading.has_enough(),
+            "a record is committed below the minimum ISR"
+        );
+        debug_assert!(
+            !has_moved || leading.high_watermark() <= durable,
+            "a committed record is not durable"
+        );
         let with = match leading.had_enough() {
             true => Ok(()),
             false => Err(Code::NotEnoughReplicasAfterAppend),
@@ -407,6 +424,7 @@ impl Replica {
         }
         effects.answer(deleting.take_below(leading.deleted()), Ok(()));
         effects.wanted = leading.ask(self.log.log_end_offset().0, now);
+        debug_assert!(leading.is_in_isr(self.context.me.0), "the leader is not in its ISR");
     }
 
     fn apply(self: &Arc<Replica>, effects: Effects) {

@@ -1,0 +1,218 @@
+//! What goes wrong in a life. Each fault lasts for a while, so several are there at once.
+
+#![forbid(unsafe_code)]
+
+use super::brokers::{CAPACITY, DIR, Node};
+use super::clients::{UNCLEAN, any_broker};
+use super::network::{BROKERS, NODES};
+use super::producers::produce_some;
+use super::scheduler::{Key, notify, sleep};
+use super::{World, ms, world};
+use loglane::io::EntryKind;
+use loglane_protocol::messages::BrokerId;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// No fault lasts longer.
+pub(super) const DURATION_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Fault {
+    /// An administrator has another replica elected.
+    Election,
+    /// An administrator moves a partition to two or three of the brokers.
+    Reassignment,
+    ControlledShutdown,
+    /// The other controller becomes active, and the old one may fall silent.
+    ControllerFailover,
+    LateMetadata,
+    /// Responses are lost with their connections, and the controller gets requests twice.
+    LostResponses,
+    OneWayPartition,
+    /// A broker reaches only its clients.
+    Isolation,
+    /// As by SIGSTOP.
+    Pause,
+    Kill,
+    PowerCut,
+    /// All brokers lose their power.
+    Blackout,
+    SlowDisk,
+    FullDisk,
+    /// The victim returns with an empty disk.
+    WipedDisk,
+    /// The victim returns with a flipped bit in a segment, or without one of its logs.
+    DamagedDisk,
+    /// A broker misses some records of a topic with unclean elections, and returns when the others are down.
+    UncleanElection,
+}
+
+use Fault::*;
+
+pub(super) const FAULTS: [Fault; 17] = [
+    Election,
+    Reassignment,
+    ControlledShutdown,
+    ControllerFailover,
+    LateMetadata,
+    LostResponses,
+    OneWayPartition,
+    Isolation,
+    Pause,
+    Kill,
+    PowerCut,
+    Blackout,
+    SlowDisk,
+    FullDisk,
+    WipedDisk,
+    DamagedDisk,
+    UncleanElection,
+];
+
+impl World {
+    pub(super) fn inject(&self, fault: Fault) {
+        let time = ms(self.below(DURATION_MAX.as_millis() as u64));
+        let node =
+            if matches!(fault, WipedDisk | DamagedDisk) { self.plan.victim } else { any_broker() };
+        let machine = self.node(node, |it| it.machine.clone());
+        tracing::info!(node, ?time, "fault: {fault:?}");
+        self.seen.borrow_mut().faults += 1;
+        match fault {
+            Election | Reassignment => self.quorum(|quorum| {
+                let place = self.index(quorum.partitions.len());
+                let mut target = quorum.partitions[place].replicas();
+                if fault == Reassignment {
+                    target = BROKERS.map(|node| BrokerId(node as i32)).into();
+                }
+                let by = 1 + self.index(target.len() - 1);
+                target.rotate_left(by);
+                if fault == Reassignment {
+                    target.truncate(2 + self.index(2));
+                }
+                quorum.reassign(place, &target);
+                quorum.elect_preferred(place);
+            }),
+            ControlledShutdown => {
+                self.node(node, |it| it.is_stopping = true);
+                notify(Key::Supervisor(node));
+            }
+            ControllerFailover => {
+                let old = self.quorum.borrow().leader.0;
+                self.quorum(|quorum| quorum.fail_over());
+                if self.one_in(2) {
+                    BROKERS.iter().for_each(|broker| self.block(old, *broker, time));
+                }
+            }
+            LateMetadata => self.metadata_late_until.borrow_mut()[node] = self.now.get() + time,
+            LostResponses => {
+                self.network.borrow_mut().loss = (self.now.get() + time, 2 + self.below(10))
+            }
+            OneWayPartition => {
+                let mut ends = [node, self.index(NODES)];
+                ends.rotate_left(self.index(2));
+                // A broker always reaches itself.
+                if ends[0] != ends[1] {
+                    self.block(ends[0], ends[1], time);
+                }
+            }
+            Isolation => {
+                for other in (1..NODES).filter(|other| *other != node) {
+                    self.block(node, other, time);
+                    self.block(other, node, time);
+                }
+            }
+            Pause => self.node(node, |it| {
+                it.process
+                    .iter()
+                    .for_each(|process| process.paused_until.set(self.now.get() + time));
+            }),
+            Kill => self.crash(node, false, time),
+            PowerCut if self.one_in(2) => machine.cut_power_after(self.below(30)),
+            PowerCut => self.crash(node, true, time),
+            Blackout => {
+                BROKERS.iter().for_each(|node| self.crash(*node, true, ms(self.below(3_000))))
+            }
+            SlowDisk => {
+                machine.stall(true);
+                self.later(time / 4, move || machine.stall(false));
+            }
+            FullDisk => {
+                machine.set_capacity(0);
+                self.later(time, move || machine.set_capacity(CAPACITY));
+            }
+            WipedDisk => {
+                self.lose_power_before_data(time);
+                let formatted = Node::format(self, node);
+                self.node(node, |it| it.machine = formatted.machine);
+            }
+            DamagedDisk => {
+                // After a crash, recovery writes the recent records again from the journal, which mends them. A clean stop leaves no journal.
+                if !self.one_in(4) {
+                    self.node(node, |it| {
+                        (it.is_stopping, it.down_until) = (true, self.now.get() + ms(1_500))
+                    });
+                    notify(Key::Supervisor(node));
+                    sleep(ms(1_000));
+                }
+                self.lose_power_before_data(time);
+                self.damage(node);
+            }
+            UncleanElection => self.elect_uncleanly(time),
+        }
+    }
+
+    fn elect_uncleanly(&self, time: Duration) {
+        let settings = [("unclean.leader.election.enable", "true"), ("retention.ms", "1000")];
+        let _ = self.quorum(|quorum| quorum.create_topic(UNCLEAN, 1, &settings));
+        let lagging = 1 + (self.plan.victim + self.index(2)) % BROKERS.len();
+        produce_some(self.below(3));
+        self.crash(lagging, false, ms(60_000));
+        produce_some(5);
+        if self.one_in(2) {
+            // The records expire, and the victim gets an empty log that begins behind them.
+            sleep(ms(4_000));
+            self.inject(WipedDisk);
+            sleep(DURATION_MAX);
+        }
+        for node in BROKERS.into_iter().filter(|node| *node != lagging) {
+            self.crash(node, false, time.max(ms(3_000)));
+        }
+        self.node(lagging, |it| it.down_until = Duration::ZERO);
+    }
+
+    /// Cuts the power of the victim, and in one of three cases that of all brokers.
+    fn lose_power_before_data(&self, time: Duration) {
+        let is_blackout = self.one_in(3);
+        for node in BROKERS.into_iter().filter(|node| is_blackout || *node == self.plan.victim) {
+            self.crash(node, true, if is_blackout { ms(self.below(4_000)) } else { time });
+        }
+        self.has_lost_data.set(true);
+    }
+
+    fn damage(&self, node: usize) {
+        let machine = self.node(node, |it| it.machine.clone());
+        let (disk, quorum) = (machine.disk(), self.quorum.borrow());
+        let log =
+            Path::new(DIR).join(quorum.partitions[self.index(quorum.partitions.len())].name());
+        let Ok(files) = disk.list(&log) else { return };
+        let segments =
+            files.iter().filter(|file| file.kind == EntryKind::File && file.name.ends_with(".log"));
+        let mut segments: Vec<PathBuf> = segments.map(|file| log.join(&file.name)).collect();
+        segments.sort();
+        if segments.is_empty() || self.one_in(5) {
+            tracing::info!("{} is removed", log.display());
+            disk.remove_dir_all(&log).and_then(|()| disk.sync_dir(Path::new(DIR))).unwrap();
+        } else {
+            let segment = &segments[self.index(segments.len())];
+            let is_flipped = machine.flip_bit(segment);
+            tracing::info!(is_flipped, "a bit of {}", segment.display());
+        }
+    }
+
+    fn later(&self, time: Duration, run: impl FnOnce() + Send + 'static) {
+        self.spawn(&world().process(), "fault", move || {
+            sleep(time);
+            run();
+        });
+    }
+}
