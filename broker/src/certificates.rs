@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How often somebody looks whether the files have changed.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) fn watch(broker: &Arc<Broker>) {
     if broker.endpoints.iter().all(|endpoint| endpoint.security.tls.is_none()) {
         return;
     }
     let next = Arc::downgrade(broker);
-    broker.timers.run_in(LOOK_EVERY, move || {
+    broker.timers.run_in(POLL_INTERVAL, move || {
         let Some(broker) = next.upgrade() else { return };
         // The files may be on a disk that is slow.
         Arc::clone(&broker).jobs.run(move || {

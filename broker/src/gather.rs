@@ -9,10 +9,10 @@ type Done<T> = Box<dyn FnOnce(Vec<T>) + Send>;
 
 /// Waits for a number of results. Each of them has its place in the answer.
 pub(crate) struct Gather<T> {
-    state: Mutex<State<T>>,
+    state: Mutex<GatherState<T>>,
 }
 
-struct State<T> {
+struct GatherState<T> {
     results: Vec<Option<T>>,
     left: usize,
     done: Option<Done<T>>,
@@ -22,7 +22,7 @@ impl<T: Send + 'static> Gather<T> {
     /// Calls `done` with the results in the order of their places. If `count` is 0, it does so at once.
     pub(crate) fn new(count: usize, done: impl FnOnce(Vec<T>) + Send + 'static) -> Arc<Gather<T>> {
         let results = std::iter::repeat_with(|| None).take(count).collect();
-        let state = State { results, left: count, done: Some(Box::new(done)) };
+        let state = GatherState { results, left: count, done: Some(Box::new(done)) };
         let gather = Arc::new(Gather { state: Mutex::new(state) });
         gather.finish_if_all();
         gather

@@ -19,12 +19,12 @@ pub(crate) struct Jobs {
 
 #[derive(Default)]
 struct Shared {
-    state: Mutex<State>,
+    state: Mutex<JobQueue>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct State {
+struct JobQueue {
     /// The jobs by the time when they are due, and then by their number.
     due: BTreeMap<(Instant, u64), Job>,
     next: u64,
@@ -81,7 +81,7 @@ impl Drop for Jobs {
 }
 
 impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, JobQueue> {
         self.state.lock()
     }
 

@@ -27,13 +27,13 @@ pub(crate) struct Pool {
 
 #[derive(Default)]
 struct Shared {
-    state: Mutex<State>,
+    state: Mutex<PoolState>,
     /// There is a job, or the pool ends.
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct State {
+struct PoolState {
     /// With their numbers: the first of both queues is next.
     jobs: VecDeque<(u64, Job)>,
     reads: VecDeque<(u64, Job)>,
@@ -63,7 +63,7 @@ impl Pool {
         self.add(Box::new(job), |state| &mut state.reads);
     }
 
-    fn add(&self, job: Job, queue: impl FnOnce(&mut State) -> &mut VecDeque<(u64, Job)>) {
+    fn add(&self, job: Job, queue: impl FnOnce(&mut PoolState) -> &mut VecDeque<(u64, Job)>) {
         let mut state = self.shared.state();
         if state.is_over {
             return;
@@ -83,7 +83,7 @@ impl Pool {
         }
     }
 
-    fn start(&self, state: &mut State) {
+    fn start(&self, state: &mut PoolState) {
         state.threads.retain(|thread| !thread.is_finished());
         let shared = Arc::clone(&self.shared);
         match self.starter.start("loglane-disk", move || shared.work()) {
@@ -111,7 +111,7 @@ impl Pool {
 }
 
 impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, PoolState> {
         self.state.lock()
     }
 
@@ -145,7 +145,7 @@ impl Shared {
     }
 }
 
-impl State {
+impl PoolState {
     /// How many jobs could begin if there were threads for them.
     fn startable(&self) -> usize {
         self.jobs.len() + self.reads.len().min(READERS_MAX - self.reading)

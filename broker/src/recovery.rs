@@ -13,9 +13,9 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 /// How often progress is told.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How soon somebody looks whether it is over.
-const FIRST_LOOK: Duration = Duration::from_millis(200);
+const FIRST_POLL: Duration = Duration::from_millis(200);
 
 /// Opens an engine, and says now and then that it is still at it: after a power cut it reads the journals first.
 #[expect(clippy::disallowed_methods, reason = "only an engine on a real disk is opened so")]
@@ -24,7 +24,7 @@ pub(crate) fn told_while<T>(dir: &std::path::Path, open: impl FnOnce() -> T) -> 
         let (opened, waits) = channel::<()>();
         scope.spawn(move || {
             let began = runtime::now();
-            while waits.recv_timeout(TELL_EVERY) == Err(RecvTimeoutError::Timeout) {
+            while waits.recv_timeout(LOG_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 let seconds = runtime::since(began).as_secs();
                 tracing::info!(dir = %dir.display(), seconds, "still opening the directory");
             }
@@ -65,7 +65,7 @@ pub(crate) fn watch(broker: &Arc<Broker>) {
         partitions = recovery.count,
         "the last stop was not clean: partitions are recovered, and served meanwhile"
     );
-    broker.timers.run_in(FIRST_LOOK, move || recovery.look());
+    broker.timers.run_in(FIRST_POLL, move || recovery.look());
 }
 
 impl Recovery {
@@ -84,14 +84,14 @@ impl Recovery {
         if self.left.is_empty() && self.unsynced.is_empty() {
             return;
         }
-        if !self.left.is_empty() && runtime::since(self.told) >= TELL_EVERY {
+        if !self.left.is_empty() && runtime::since(self.told) >= LOG_INTERVAL {
             self.told = runtime::now();
             let recovered = self.count - self.left.len();
             tracing::info!(recovered, of = self.count, "partitions are being recovered");
         }
         // Looking takes longer the more there are.
         let count = self.left.len() + self.unsynced.len();
-        let pause = FIRST_LOOK.max(TELL_EVERY.min(Duration::from_millis(count as u64)));
+        let pause = FIRST_POLL.max(LOG_INTERVAL.min(Duration::from_millis(count as u64)));
         broker.timers.run_in(pause, move || self.look());
     }
 

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
     use crate::cluster::controllers::{Controllers, Leader};
     use crate::cluster::tests::{controller, written};
-    use crate::cluster::{ClientSecurity, End};
+    use crate::cluster::{ClientSecurity, Shutdown};
     use loglane_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
@@ -103,7 +103,8 @@ mod tests {
             2 | 4..=6 => bytes::BytesMut::new(),
             _ => written(&BrokerHeartbeatResponse::default(), version),
         });
-        let controllers = Controllers::new(Vec::new(), ClientSecurity::default(), &End::default());
+        let controllers =
+            Controllers::new(Vec::new(), ClientSecurity::default(), &Shutdown::default());
         controllers.learn(Leader { id: 100, epoch: 1, address });
         let mut client = Client::new(&Arc::new(controllers));
         let until = runtime::now() + Duration::from_secs(300);

@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::End;
+use super::Shutdown;
 use super::stream::Stream;
 use crate::runtime::{self, Interrupt};
 use crate::security::{OwnLogin, SaslClient};
@@ -56,7 +56,7 @@ pub(crate) struct Connection {
 
 /// Whether anybody still wants the answers of a node.
 struct Cancellation {
-    end: End,
+    end: Shutdown,
     is_cancelled: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
@@ -81,7 +81,7 @@ impl Connection {
     pub(crate) fn open(
         address: &Address,
         security: &ClientSecurity,
-        end: &End,
+        end: &Shutdown,
     ) -> io::Result<Connection> {
         Connection::open_unless(address, security, end, || false)
     }
@@ -90,7 +90,7 @@ impl Connection {
     pub(crate) fn open_unless(
         address: &Address,
         security: &ClientSecurity,
-        end: &End,
+        end: &Shutdown,
         is_cancelled: impl Fn() -> bool + Send + Sync + 'static,
     ) -> io::Result<Connection> {
         let (host, port) = address;

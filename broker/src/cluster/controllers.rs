@@ -8,7 +8,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::End;
+use super::Shutdown;
 use super::client::{Backoff, Client, Destination};
 use super::connection::{Address, ClientSecurity, Connection, NodeApiVersions, api_name};
 use crate::runtime;
@@ -39,7 +39,7 @@ pub(crate) struct Controllers {
     /// Any of them tells who leads.
     pub(crate) known: Vec<Address>,
     pub(crate) security: ClientSecurity,
-    pub(crate) end: End,
+    pub(crate) end: Shutdown,
     leader: Mutex<Option<Leader>>,
     api_versions: Mutex<Arc<NodeApiVersions>>,
     /// Why the metadata log could not be read last.
@@ -47,7 +47,11 @@ pub(crate) struct Controllers {
 }
 
 impl Controllers {
-    pub(crate) fn new(known: Vec<Address>, security: ClientSecurity, end: &End) -> Controllers {
+    pub(crate) fn new(
+        known: Vec<Address>,
+        security: ClientSecurity,
+        end: &Shutdown,
+    ) -> Controllers {
         let (leader, api_versions, trouble) =
             (Mutex::new(None), Mutex::default(), Mutex::new(None));
         Controllers { known, security, end: end.clone(), leader, api_versions, trouble }

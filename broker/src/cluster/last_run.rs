@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Dir, End, Node};
+use super::{Dir, Node, Shutdown};
 use crate::error::Error;
 use crate::file;
 use crate::planted::{Bug, planted};
@@ -32,7 +32,11 @@ impl LastRun {
     ///
     /// # Errors
     /// [`Error::Cluster`] for a directory that has left this cluster.
-    pub(super) fn recover(dirs: &[Arc<Dir>], node: &Node, end: &End) -> Result<LastRun, Error> {
+    pub(super) fn recover(
+        dirs: &[Arc<Dir>],
+        node: &Node,
+        end: &Shutdown,
+    ) -> Result<LastRun, Error> {
         let dir = dirs.first().map(|dir| dir.engine.dir().to_owned()).unwrap_or_default();
         let mut run = LastRun { broker_epoch: None, is_suspect: false, dir };
         let (mut epochs, mut is_suspect) = (Vec::new(), false);

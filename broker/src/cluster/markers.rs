@@ -4,7 +4,7 @@
 #![forbid(unsafe_code)]
 
 use super::sender::{BrokerClient, Lane, QueuedRequest};
-use super::txn_verification::{Then, answers_of, by_topic};
+use super::txn_verification::{Callback, answers_of, by_topic};
 use crate::collections::HashMap;
 use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::messages::write_txn_markers_request::{
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 pub(crate) struct TxnMarkerRequest {
     pub(crate) marker: TransactionMarker,
     pub(crate) partitions: Vec<(TopicName, i32)>,
-    pub(crate) then: Then,
+    pub(crate) then: Callback,
 }
 
 impl QueuedRequest for TxnMarkerRequest {

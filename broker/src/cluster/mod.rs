@@ -4,7 +4,7 @@
 //! ```text
 //! controllers ─▶ log ─▶ image ─┬▶ api: what the cluster has
 //!                              └▶ replicas: what this broker leads and follows ─▶ fetchers ─▶ other brokers
-//!             ◀─ registration, heart: this broker is there
+//!             ◀─ registration, lifecycle: this broker is there
 //!             ◀─ forward ◀─ api: what clients want to change
 //! ```
 //!
@@ -15,10 +15,10 @@
 //! | `last_run.rs` | whether the directories have lost records since the last registration |
 //! | `client.rs`, `connection.rs`, `stream.rs` | the client of another node, and its connection |
 //! | `controllers.rs` | which controller is active, and how requests reach it |
-//! | `log/` | the metadata log, with its snapshots |
+//! | `metadata_fetcher/` | the metadata log, with its snapshots |
 //! | `metadata_listener.rs` | who is told what the log says |
 //! | `image.rs` | what all of its records come to |
-//! | `registration.rs`, `heart.rs` | the broker comes, stays and leaves |
+//! | `registration.rs`, `lifecycle.rs` | the broker comes, stays and leaves |
 //! | `replicas/` | partitions that this broker has, and what it does with them |
 //! | `fetchers/` | copies what other brokers lead |
 //! | `txn_verification.rs` | asks the coordinators of transactions whether producers may write here |
@@ -26,7 +26,7 @@
 //! | `sender.rs`, `replication.rs` | the threads that send requests to other nodes, and what they share with the fetchers |
 //! | `throttle.rs` | limits of replication |
 //! | `forward.rs` | requests that only the controller can answer |
-//! | `running.rs`, `end.rs` | the threads, and their end |
+//! | `running.rs`, `shutdown.rs` | the threads, and their end |
 
 #![forbid(unsafe_code)]
 
@@ -35,14 +35,13 @@ mod connection;
 mod controllers;
 mod dir_assignments;
 mod dirs;
-mod end;
 mod fetchers;
 mod forward;
-mod heart;
 pub(crate) mod image;
 mod last_run;
-mod log;
+mod lifecycle;
 mod markers;
+mod metadata_fetcher;
 mod metadata_listener;
 mod node;
 mod registration;
@@ -50,6 +49,7 @@ mod replicas;
 mod replication;
 mod running;
 mod sender;
+mod shutdown;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -58,7 +58,6 @@ mod txn_verification;
 
 pub(crate) use connection::{Address, ClientSecurity, Connection, NodeApiVersions};
 pub(crate) use dirs::Dir;
-pub(crate) use end::End;
 pub(crate) use image::{Image, Published};
 pub(crate) use markers::TxnMarkerRequest;
 pub(crate) use metadata_listener::{Fault, MetadataListener};
@@ -66,6 +65,7 @@ pub(crate) use node::Node;
 pub(crate) use registration::FEATURES;
 pub(crate) use replicas::{AtDamage, LogEnd, Replica, Replicas, TxnProducer};
 pub(crate) use sender::{BrokerClient, Lane, QueuedRequest};
+pub(crate) use shutdown::Shutdown;
 pub(crate) use txn_verification::VerifyRequest;
 
 use crate::Options;
@@ -80,15 +80,15 @@ use crate::threads::Threads;
 use controllers::{ControllerChannel, Controllers};
 use fetchers::Fetchers;
 use forward::Forwarder;
-use heart::{Beats, Wish};
 use last_run::LastRun;
-use log::{Applied, Log};
+use lifecycle::{HeartbeatSender, Target};
 use loglane::Engine;
 use loglane::Uuid;
 use loglane_protocol::Request;
 use loglane_protocol::messages::TopicName;
+use metadata_fetcher::{Applied, MetadataFetcher};
 use replication::Replication;
-use running::{LOOK, Running};
+use running::{CHECK_CONTROLLERS, Running};
 use sender::{InterBrokerSender, Unbatched};
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,7 +99,7 @@ const SERVE_TIME: Duration = Duration::from_secs(30);
 /// A start looks this often whether what it waits for is there.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Longest time for the controllers to have other brokers lead what this one leads, when it leaves.
-const LEAVE_TIME: Duration = Duration::from_secs(60);
+const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A registered broker. Its threads end with [`ClusterBroker::end`].
 pub(crate) struct ClusterBroker {
@@ -135,7 +135,7 @@ impl ClusterBroker {
         let Some(membership) = &options.membership else { return Ok(None) };
         let node = Arc::new(Node::read(&options.dir, options.node_id)?);
         let dirs = Dir::read_all(&node, engines, membership)?;
-        let end = End::new(options.gives_up.clone());
+        let end = Shutdown::new(options.gives_up.clone());
         let last_run = LastRun::recover(&dirs, &node, &end)?;
         let known = membership.controllers.clone();
         let controllers = Arc::new(Controllers::new(known, security(&membership.outgoing)?, &end));
@@ -144,7 +144,7 @@ impl ClusterBroker {
         let running = Running::new(threads, &end);
         let (image, follower) = image::new(told);
         let applied = Applied::new();
-        let log = Log::new(&node, &controllers, follower, &applied);
+        let log = MetadataFetcher::new(&node, &controllers, follower, &applied);
         running.start("loglane-metadata", move || log.run())?;
         let mut line = ControllerChannel::new(&controllers);
         let request = registration::request(&node, membership, endpoints)
@@ -156,8 +156,8 @@ impl ClusterBroker {
         for engine in engines {
             engine.join_cluster(&node.cluster, node.id, broker_epoch)?;
         }
-        let beats = Beats {
-            heart: Arc::clone(&running.heart),
+        let heartbeats = HeartbeatSender {
+            lifecycle: Arc::clone(&running.lifecycle),
             line,
             node: Arc::clone(&node),
             broker_epoch,
@@ -166,10 +166,10 @@ impl ClusterBroker {
             interval: membership.heartbeat_interval,
             end: end.clone(),
         };
-        running.start("loglane-heartbeats", move || beats.run())?;
-        if !running.heart.wait(Wish::CatchUp, membership.registration_timeout) {
+        running.start("loglane-heartbeats", move || heartbeats.run())?;
+        if !running.lifecycle.wait(Target::CatchUp, membership.registration_timeout) {
             let why = "the broker is registered, but does not get the metadata of the cluster";
-            return Err(running.reason().unwrap_or_else(|| Error::cluster(why, LOOK)));
+            return Err(running.reason().unwrap_or_else(|| Error::cluster(why, CHECK_CONTROLLERS)));
         }
         end.joined();
         let defaults = &options.topic_defaults;
@@ -232,14 +232,14 @@ impl ClusterBroker {
     ) -> Result<(), Error> {
         self.replicas.keep_deadlines(timers);
         self.give_roles(changed)?;
-        let Running { heart, end, .. } = &self.running;
+        let Running { lifecycle, end, .. } = &self.running;
         while !self.replicas.has_applied_once() && !end.pause(POLL_INTERVAL) {}
         let until = runtime::now() + SERVE_TIME;
         let is_known = || {
             let image = self.image();
             image.nodes.get(&self.node.id.into()).is_some_and(|node| !node.is_fenced)
         };
-        let mut is_served = heart.wait(Wish::Serve, SERVE_TIME);
+        let mut is_served = lifecycle.wait(Target::Serve, SERVE_TIME);
         // The answer to a heartbeat may come before the record that it is about.
         while is_served && !is_known() {
             is_served = runtime::now() < until && !end.pause(POLL_INTERVAL);
@@ -248,15 +248,18 @@ impl ClusterBroker {
             true => Ok(()),
             false => {
                 let why = "the controllers do not let this broker serve clients";
-                Err(self.running.reason().unwrap_or_else(|| Error::cluster(why, LOOK)))
+                Err(self.running.reason().unwrap_or_else(|| Error::cluster(why, CHECK_CONTROLLERS)))
             }
         }
     }
 
     /// Tells the controllers that the broker stops, and waits until others lead what it leads.
     pub(crate) fn leave(&self) {
-        if !self.running.heart.wait(Wish::Leave, LEAVE_TIME) {
-            tracing::warn!("controlled shutdown timed out after {} s", LEAVE_TIME.as_secs());
+        if !self.running.lifecycle.wait(Target::ControlledShutdown, CONTROLLED_SHUTDOWN_TIMEOUT) {
+            tracing::warn!(
+                "controlled shutdown timed out after {} s",
+                CONTROLLED_SHUTDOWN_TIMEOUT.as_secs()
+            );
         }
     }
 

@@ -5,7 +5,7 @@
 use super::Node;
 use super::connection::NodeApiVersions;
 use super::controllers::{ControllerChannel, Controllers, FromController};
-use super::running::LOOK;
+use super::running::CHECK_CONTROLLERS;
 use crate::configs::Membership;
 use crate::endpoint::Endpoint;
 use crate::error::Error;
@@ -89,7 +89,10 @@ pub(super) fn register(
                     let why = format!("another broker {} is in the cluster", node.id);
                     Error::cluster(why, "choose another node.id, or stop the other broker")
                 }
-                false => Error::cluster(format!("the controllers answer with error {code}"), LOOK),
+                false => Error::cluster(
+                    format!("the controllers answer with error {code}"),
+                    CHECK_CONTROLLERS,
+                ),
             });
         }
         if is_duplicate && !told {
@@ -190,7 +193,10 @@ fn unsupported(api_versions: &NodeApiVersions, controller: Option<&(String, u16)
         }
     }
     if levels.is_empty() {
-        return Error::cluster("the cluster has features that this broker does not have", LOOK);
+        return Error::cluster(
+            "the cluster has features that this broker does not have",
+            CHECK_CONTROLLERS,
+        );
     }
     let address =
         controller.map_or("HOST:PORT".to_owned(), |(host, port)| format!("{host}:{port}"));

@@ -4,7 +4,7 @@
 
 use super::connection::ClientSecurity;
 use super::throttle::Throttle;
-use super::{End, Node, Published};
+use super::{Node, Published, Shutdown};
 use std::sync::Arc;
 
 /// What the threads need that ask other brokers.
@@ -17,5 +17,5 @@ pub(crate) struct Replication {
     pub(crate) listener: String,
     pub(crate) security: ClientSecurity,
     pub(crate) throttle: Throttle,
-    pub(crate) end: End,
+    pub(crate) end: Shutdown,
 }

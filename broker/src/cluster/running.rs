@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::heart::Heart;
-use super::{End, Fault};
+use super::lifecycle::Lifecycle;
+use super::{Fault, Shutdown};
 use crate::error::Error;
 use crate::runtime::{JoinHandle, Thread};
 use crate::sync::Mutex;
@@ -11,20 +11,27 @@ use crate::threads::Threads;
 use std::sync::{Arc, OnceLock};
 
 /// What helps if the controllers behave in a way that nobody expects.
-pub(super) const LOOK: &str = "look at the logs of the controllers, and start this broker again";
+pub(super) const CHECK_CONTROLLERS: &str =
+    "look at the logs of the controllers, and start this broker again";
 
 pub(super) struct Running {
-    pub(super) heart: Arc<Heart>,
-    pub(super) end: End,
+    pub(super) lifecycle: Arc<Lifecycle>,
+    pub(super) end: Shutdown,
     threads: Threads,
     fault: Arc<OnceLock<String>>,
     all: Mutex<Vec<JoinHandle>>,
 }
 
 impl Running {
-    pub(super) fn new(threads: &Threads, end: &End) -> Running {
-        let (heart, threads) = (Arc::new(Heart::new()), threads.clone());
-        Running { heart, end: end.clone(), threads, fault: Arc::default(), all: Mutex::default() }
+    pub(super) fn new(threads: &Threads, end: &Shutdown) -> Running {
+        let (lifecycle, threads) = (Arc::new(Lifecycle::new()), threads.clone());
+        Running {
+            lifecycle,
+            end: end.clone(),
+            threads,
+            fault: Arc::default(),
+            all: Mutex::default(),
+        }
     }
 
     /// Starts a thread that ends the broker if it meets a fault.
@@ -34,7 +41,7 @@ impl Running {
         run: impl FnOnce() -> Result<(), Fault> + Send + 'static,
     ) -> Result<(), Error> {
         let (ends, end) = (self.threads.clone(), self.end.clone());
-        let (heart, fault) = (Arc::clone(&self.heart), Arc::clone(&self.fault));
+        let (lifecycle, fault) = (Arc::clone(&self.lifecycle), Arc::clone(&self.fault));
         let thread = self.threads.start(name, move || {
             if let Err(Fault(why)) = run() {
                 // The first reason is the one that matters.
@@ -43,7 +50,7 @@ impl Running {
                 ends.fail(why);
             }
             // Nobody has to wait for what does not come any more.
-            heart.stop();
+            lifecycle.stop();
         })?;
         self.add(thread);
         Ok(())
@@ -59,13 +66,13 @@ impl Running {
         if self.end.is_given_up() {
             return Some(Error::cluster("the start was given up", "start the broker again"));
         }
-        self.fault.get().map(|why| Error::cluster(why, LOOK))
+        self.fault.get().map(|why| Error::cluster(why, CHECK_CONTROLLERS))
     }
 
     /// Ends all threads, and waits for them.
     pub(super) fn stop(&self) {
         self.end.set();
-        self.heart.stop();
+        self.lifecycle.stop();
         let all = std::mem::take(&mut *self.all.lock());
         all.into_iter().for_each(Thread::join);
     }

@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::End;
+use super::Shutdown;
 use super::client::{Client, Destination};
 use super::connection::{Address, Connection, api_name};
 use super::replication::Replication;
@@ -136,7 +136,7 @@ impl<D: Destination> SendThread<D> {
     pub(super) fn start(
         name: &str,
         to: &D,
-        end: &End,
+        end: &Shutdown,
         threads: &Threads,
     ) -> io::Result<(SendThread<D>, JoinHandle)> {
         let ((jobs, sent), client, end) = (channel(), Client::new(to), end.clone());
@@ -148,7 +148,7 @@ impl<D: Destination> SendThread<D> {
     }
 }
 
-fn run<D: Destination>(mut client: Client<D>, jobs: &Receiver<Box<dyn Job<D>>>, end: &End) {
+fn run<D: Destination>(mut client: Client<D>, jobs: &Receiver<Box<dyn Job<D>>>, end: &Shutdown) {
     let mut queue = Queue::new();
     while !end.is_set() {
         let now = runtime::now();

@@ -8,10 +8,10 @@ mod scripted;
 use super::connection::{Address, ClientSecurity, Connection};
 use super::controllers::{ControllerChannel, Controllers, Leader};
 use super::forward::Forwarder;
-use super::heart::{Beats, Heart, Wish};
-use super::log::{Applied, Log};
+use super::lifecycle::{HeartbeatSender, Lifecycle, Target};
+use super::metadata_fetcher::{Applied, MetadataFetcher};
 use super::registration::register;
-use super::{End, Fault, MetadataListener, Node};
+use super::{Fault, MetadataListener, Node, Shutdown};
 use crate::Error;
 use crate::configs::Membership;
 use crate::security::Principal;
@@ -75,7 +75,7 @@ pub(super) fn node() -> Arc<Node> {
 /// Controllers of which one is known to lead.
 fn led_by(address: &Address) -> Arc<Controllers> {
     let controllers =
-        Controllers::new(vec![address.clone()], ClientSecurity::default(), &End::default());
+        Controllers::new(vec![address.clone()], ClientSecurity::default(), &Shutdown::default());
     controllers.learn(Leader { id: 100, epoch: 1, address: address.clone() });
     Arc::new(controllers)
 }
@@ -196,8 +196,8 @@ fn follow(answers: Vec<FetchResponse>) -> (Receiver<String>, Arc<Controllers>) {
     });
     let other = controller(move |(_, version, _)| written(&names(7, 5, &leader), version));
     let controllers =
-        Arc::new(Controllers::new(vec![other], ClientSecurity::default(), &End::default()));
-    let log = Log::new(&node(), &controllers, Notes(notes.clone()), &Applied::new());
+        Arc::new(Controllers::new(vec![other], ClientSecurity::default(), &Shutdown::default()));
+    let log = MetadataFetcher::new(&node(), &controllers, Notes(notes.clone()), &Applied::new());
     std::thread::spawn(move || {
         if let Err(Fault(why)) = log.run() {
             let _ = notes.send(why);
@@ -319,7 +319,9 @@ fn a_request_leaves_a_silent_controller_when_another_one_leads() {
 fn the_opening_of_a_connection_ends_when_nobody_needs_it() {
     let (_listener, address) = silent();
     let opened =
-        Connection::open_unless(&address, &ClientSecurity::default(), &End::default(), || true);
+        Connection::open_unless(&address, &ClientSecurity::default(), &Shutdown::default(), || {
+            true
+        });
     assert_eq!(opened.err().map(|why| why.kind()), Some(std::io::ErrorKind::ConnectionAborted));
 }
 
@@ -339,9 +341,10 @@ fn the_search_for_the_active_controller_does_not_wait_for_silent_ones() {
         written(&answer, version)
     });
     let known = vec![old_address.clone(), other_address, voter];
-    let controllers = Arc::new(Controllers::new(known, ClientSecurity::default(), &End::default()));
+    let controllers =
+        Arc::new(Controllers::new(known, ClientSecurity::default(), &Shutdown::default()));
     controllers.learn(Leader { id: 100, epoch: 1, address: old_address });
-    let log = Log::new(&node(), &controllers, Notes(channel().0), &Applied::new());
+    let log = MetadataFetcher::new(&node(), &controllers, Notes(channel().0), &Applied::new());
     let thread = std::thread::spawn(|| log.run());
     fetches.recv_timeout(LONG).unwrap();
     controllers.end.set();
@@ -358,8 +361,8 @@ fn controllers_of_another_cluster_end_the_broker() {
         written(&FetchResponse::default().with_error_code(code), version)
     });
     let controllers =
-        Arc::new(Controllers::new(vec![foreign], ClientSecurity::default(), &End::default()));
-    let log = Log::new(&node(), &controllers, Notes(channel().0), &Applied::new());
+        Arc::new(Controllers::new(vec![foreign], ClientSecurity::default(), &Shutdown::default()));
+    let log = MetadataFetcher::new(&node(), &controllers, Notes(channel().0), &Applied::new());
     assert!(log.run().unwrap_err().0.contains("not those of the cluster c"));
 }
 
@@ -413,7 +416,9 @@ fn a_controller_that_is_too_old_gets_no_registration() {
 }
 
 /// The thread of heartbeats for a controller that gives these answers. `true`: all that the broker wants is granted.
-fn beats(answer: impl Fn(bool) -> BrokerHeartbeatResponse + Send + Sync + 'static) -> Beats {
+fn heartbeats(
+    answer: impl Fn(bool) -> BrokerHeartbeatResponse + Send + Sync + 'static,
+) -> HeartbeatSender {
     let began = Instant::now();
     let controllers = led_by(&controller(move |(_, version, mut request)| {
         let request = BrokerHeartbeatRequest::decode(&mut request, version).unwrap();
@@ -421,8 +426,8 @@ fn beats(answer: impl Fn(bool) -> BrokerHeartbeatResponse + Send + Sync + 'stati
         assert_eq!((request.broker_epoch, request.current_metadata_offset), (42, -1));
         written(&answer(began.elapsed() > Duration::from_millis(100)), version)
     }));
-    Beats {
-        heart: Arc::new(Heart::new()),
+    HeartbeatSender {
+        lifecycle: Arc::new(Lifecycle::new()),
         line: ControllerChannel::new(&controllers),
         node: node(),
         broker_epoch: 42,
@@ -435,15 +440,15 @@ fn beats(answer: impl Fn(bool) -> BrokerHeartbeatResponse + Send + Sync + 'stati
 
 #[test]
 fn heartbeats_bring_what_the_broker_wants_and_end_when_it_has_left() {
-    let beats = beats(|granted| {
+    let heartbeats = heartbeats(|granted| {
         let response = BrokerHeartbeatResponse::default().with_is_caught_up(granted);
         response.with_is_fenced(!granted).with_should_shut_down(granted)
     });
-    let heart = Arc::clone(&beats.heart);
-    let thread = std::thread::spawn(|| beats.run());
-    assert!(!heart.wait(Wish::CatchUp, Duration::from_millis(1)));
-    for wish in [Wish::CatchUp, Wish::Serve, Wish::Leave] {
-        assert!(heart.wait(wish, LONG), "{wish:?}");
+    let lifecycle = Arc::clone(&heartbeats.lifecycle);
+    let thread = std::thread::spawn(|| heartbeats.run());
+    assert!(!lifecycle.wait(Target::CatchUp, Duration::from_millis(1)));
+    for wish in [Target::CatchUp, Target::Serve, Target::ControlledShutdown] {
+        assert!(lifecycle.wait(wish, LONG), "{wish:?}");
     }
     assert_eq!(thread.join().unwrap(), Ok(()));
 }
@@ -454,7 +459,7 @@ fn a_broker_whose_id_another_one_has_taken_stops() {
         let code = Code::StaleBrokerEpoch.code();
         BrokerHeartbeatResponse::default().with_error_code(code)
     };
-    let Fault(why) = beats(stale).run().unwrap_err();
+    let Fault(why) = heartbeats(stale).run().unwrap_err();
     assert!(why.contains("broker 3"), "{why}");
 }
 
@@ -462,7 +467,7 @@ fn a_broker_whose_id_another_one_has_taken_stops() {
 fn a_controller_without_an_api_is_not_asked() {
     let address = controller(|_| unreachable!("it was asked"));
     let mut connection =
-        Connection::open(&address, &ClientSecurity::default(), &End::default()).unwrap();
+        Connection::open(&address, &ClientSecurity::default(), &Shutdown::default()).unwrap();
     let refused = connection.call(&DeleteTopicsRequest::default(), LONG).unwrap_err();
     assert_eq!(refused.kind(), std::io::ErrorKind::Unsupported);
 }

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 const AGAIN_MAX: Duration = Duration::from_millis(100);
 
 /// Gets the answer for each partition, in the order of the question.
-pub(super) type Then = Box<dyn FnOnce(Vec<Result<(), Code>>) + Send>;
+pub(super) type Callback = Box<dyn FnOnce(Vec<Result<(), Code>>) + Send>;
 
 /// A producer that wants to write records of its transaction.
 pub(crate) struct VerifyRequest {
@@ -31,7 +31,7 @@ pub(crate) struct VerifyRequest {
     /// The partitions become part of the transaction. Otherwise the producer has seen to that, and they are only looked up.
     pub(crate) adds: bool,
     pub(crate) partitions: Vec<(TopicName, i32)>,
-    pub(crate) then: Then,
+    pub(crate) then: Callback,
     /// When the producer's request came.
     pub(crate) since: Instant,
 }

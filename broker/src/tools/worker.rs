@@ -7,7 +7,7 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods, reason = "this client is no part of a broker")]
 
-use crate::cluster::{Address, ClientSecurity, Connection, End};
+use crate::cluster::{Address, ClientSecurity, Connection, Shutdown};
 use crate::shares::{ACCEPT, RELEASE, RENEW};
 use bytes::Bytes;
 use loglane::{Uuid, topic_id_text};
@@ -152,9 +152,10 @@ impl Worker {
     fn connection(&mut self, to: &Address) -> io::Result<&mut (Connection, i32)> {
         Ok(match self.connections.entry(to.clone()) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => {
-                new.insert((Connection::open(to, &ClientSecurity::default(), &End::default())?, 0))
-            }
+            Entry::Vacant(new) => new.insert((
+                Connection::open(to, &ClientSecurity::default(), &Shutdown::default())?,
+                0,
+            )),
         })
     }
 

@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A fetch that waits looks this often whether its client is still there.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A session ends if it names more partitions that do not exist.
 const UNKNOWN_MAX: usize = 1_000;
 /// Kafka's number of the mode in which a worker gets no more records than it has asked for.
@@ -78,7 +78,7 @@ pub(super) fn handle(
         Err(refusal) => {
             // A worker asks for a session again at once, so this answer takes as long as an empty one.
             let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
-            let delay = Duration::from_millis(wait_ms).min(LOOK_EVERY);
+            let delay = Duration::from_millis(wait_ms).min(POLL_INTERVAL);
             let is_full = refusal.code == Code::ShareSessionLimitReached;
             let send = move || answer.send(&refused!(ShareFetchResponse::default(), refusal));
             if is_full {
@@ -167,7 +167,7 @@ impl Fetch {
     /// Notes that a queue has failed. The next request loads it anew, so this one does not wait long.
     fn lose_queue(&mut self, place: Place, code: Code) {
         let is_news = !self.sender.session.was_reported(place, code);
-        let left = if is_news { Duration::ZERO } else { LOOK_EVERY };
+        let left = if is_news { Duration::ZERO } else { POLL_INTERVAL };
         self.until = self.until.min(runtime::now() + left);
         self.of(place).code = code.code();
         for (_, queue) in self.queues.extract_if(.., |(other, _)| *other == place) {
@@ -249,7 +249,7 @@ impl Fetch {
     /// Waits for records. A queue would wake the request at once if it has a few, so the engine watches the logs of such queues.
     fn wait(self, few: Few) {
         let (queues, broker) = (self.queues.clone(), Arc::clone(&self.sender.broker));
-        let (time, bytes_min) = (self.time_left().min(LOOK_EVERY), self.bytes_min);
+        let (time, bytes_min) = (self.time_left().min(POLL_INTERVAL), self.bytes_min);
         let session = Arc::clone(&self.sender.session);
         let waiter: Arc<dyn Waiter> = Arc::new(Mutex::new(Some(self)));
         for (place, queue) in &queues {

@@ -11,8 +11,8 @@ use crate::cluster::image::{self, tests as records};
 use crate::cluster::replicas::{Ask, Replicas};
 use crate::cluster::tests::{batch, controller, node, written};
 use crate::cluster::throttle::Throttle;
-use crate::cluster::{End, Published};
 use crate::cluster::{LastRun, MetadataListener, connection::Address};
+use crate::cluster::{Published, Shutdown};
 use bytes::Bytes;
 use loglane::{Config, Engine, HighWatermark, Offset};
 use loglane_protocol::messages::fetch_response::{
@@ -111,7 +111,7 @@ fn a_replica_copies_what_its_leader_has() {
             unreachable!("a thread ended: {why}")
         }))),
     );
-    let end = End::default();
+    let end = Shutdown::default();
     let replication = Replication {
         node: node(),
         broker_epoch: 42,

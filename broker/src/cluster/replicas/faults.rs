@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::health::Health;
-use super::standing::Standing;
+use super::replica_metadata::ReplicaMetadata;
 use super::*;
 use crate::cluster::connection::{Address, ClientSecurity};
 use crate::cluster::dir_assignments::Assign;
@@ -11,7 +11,7 @@ use crate::cluster::fetchers::Fetchers;
 use crate::cluster::image::{self, LOST, tests as records};
 use crate::cluster::replication::Replication;
 use crate::cluster::tests::{batch, controller, node, written};
-use crate::cluster::{End, LastRun, MetadataListener};
+use crate::cluster::{LastRun, MetadataListener, Shutdown};
 use crate::sync::Mutex;
 use crate::threads::Threads;
 use crate::{Options, runtime};
@@ -130,7 +130,7 @@ struct Broker {
     fetched: Receiver<i64>,
     /// The leader answers with this instead of its records.
     answer: Arc<Mutex<Option<PartitionData>>>,
-    running: (End, Arc<Fetchers>, Option<JoinHandle<()>>),
+    running: (Shutdown, Arc<Fetchers>, Option<JoinHandle<()>>),
 }
 
 impl Broker {
@@ -157,7 +157,7 @@ impl Broker {
         loader.records(&all, 1, 1).unwrap();
         loader.publish();
 
-        let (dirs, end) = (vec![Dir::new(HERE, &open(dir), false)], End::default());
+        let (dirs, end) = (vec![Dir::new(HERE, &open(dir), false)], Shutdown::default());
         let last_run = LastRun::recover(&dirs, &node(), &end).unwrap();
         dirs[0].engine.join_cluster(&node().cluster, 3, 42).unwrap();
         let defaults = Options::new("").topic_defaults;
@@ -419,7 +419,7 @@ fn a_replica_on_a_full_disk_goes_offline_only_while_another_one_can_lead() {
     let standing = |changes: Vec<MetadataRecord>| {
         let image = records::image_of(cluster((String::new(), 0)).into_iter().chain(changes));
         let topic = image.topics.by_name("t").unwrap();
-        Standing::of(&image, topic, &topic.partitions[&0], BrokerId(3))
+        ReplicaMetadata::of(&image, topic, &topic.partitions[&0], BrokerId(3))
     };
     let elected = |isr| change(isr, HERE).with_leader(BrokerId(3)).into();
     let mut health = Health::new(false);
@@ -481,10 +481,10 @@ fn a_directory_that_has_left_its_cluster_does_not_join_it_again() {
     let dir = stopped();
     Engine::open_with(EngineOptions::new(dir.path()).leave_cluster(true)).unwrap().close().unwrap();
     let dirs = [Dir::new(HERE, &open(dir.path()), false)];
-    let refused = LastRun::recover(&dirs, &node(), &End::default()).err().unwrap().to_string();
+    let refused = LastRun::recover(&dirs, &node(), &Shutdown::default()).err().unwrap().to_string();
     assert!(refused.contains("has left this cluster"), "{refused}");
     let other = Node { cluster: "other".to_owned(), ..Node::clone(&node()) };
-    assert_eq!(LastRun::recover(&dirs, &other, &End::default()).unwrap().broker_epoch, None);
+    assert_eq!(LastRun::recover(&dirs, &other, &Shutdown::default()).unwrap().broker_epoch, None);
 }
 
 #[test]
@@ -494,6 +494,6 @@ fn a_note_of_incomplete_replicas_that_cannot_be_looked_at_is_not_taken_for_absen
     let note = dir.path().join("loglane-incomplete");
     // A look at a link to itself fails with ELOOP, for root too.
     std::os::unix::fs::symlink(&note, &note).unwrap();
-    let refused = LastRun::recover(&dirs, &node(), &End::default()).err().unwrap().to_string();
+    let refused = LastRun::recover(&dirs, &node(), &Shutdown::default()).err().unwrap().to_string();
     assert!(refused.contains("loglane-incomplete") && note.is_symlink(), "{refused}");
 }

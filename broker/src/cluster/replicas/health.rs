@@ -12,7 +12,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::standing::{Leader, Peer, Standing};
+use super::replica_metadata::{Leader, Peer, ReplicaMetadata};
 use crate::planted::{Bug, planted};
 use loglane::{DamageTruncation, Offset};
 use loglane_protocol::messages::BrokerId;
@@ -87,7 +87,12 @@ impl Health {
     }
 
     /// Takes over the state of the log, the disk and the metadata.
-    pub(super) fn update(&mut self, damage: Option<Offset>, is_disk_full: bool, now: &Standing) {
+    pub(super) fn update(
+        &mut self,
+        damage: Option<Offset>,
+        is_disk_full: bool,
+        now: &ReplicaMetadata,
+    ) {
         let damage = damage.filter(|_| !planted(Bug::DamageIgnored));
         let is_disk_full = is_disk_full && !planted(Bug::FullDiskKeepsLeading);
         (self.damage, self.is_disk_full) = (damage, is_disk_full);

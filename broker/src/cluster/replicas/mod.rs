@@ -18,7 +18,7 @@
 //! | `alter_partition.rs` | proposes a new ISR to the controller |
 //! | `roles.rs` | makes, leads, follows and deletes replicas as the metadata says |
 //! | `logs.rs` | finds and makes their logs, and renames strays |
-//! | `standing.rs`, `health.rs` | the rules for a replica with damage, a short log or a full disk |
+//! | `replica_metadata.rs`, `health.rs` | the rules for a replica with damage, a short log or a full disk |
 //! | `watch.rs`, `repair.rs` | take it offline, have it copied again, and bring it back |
 
 #![forbid(unsafe_code)]
@@ -34,8 +34,8 @@ mod opening;
 mod purgatory;
 mod repair;
 mod replica;
+mod replica_metadata;
 mod roles;
-mod standing;
 #[cfg(test)]
 mod tests;
 mod verification_guards;

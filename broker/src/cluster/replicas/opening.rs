@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// A task that needs an open partition.
-type Then = Box<dyn FnOnce(Result<Arc<Replica>, Code>) + Send>;
+type Callback = Box<dyn FnOnce(Result<Arc<Replica>, Code>) + Send>;
 
 /// A partition: the key of its topic, and its number.
 type Place = (Uuid, i32);
@@ -23,11 +23,11 @@ type Place = (Uuid, i32);
 pub(super) struct Openings {
     /// How many partitions are being opened. While this is 0, nobody has to take the lock.
     count: AtomicUsize,
-    queues: Mutex<HashMap<Place, Vec<Then>>>,
+    queues: Mutex<HashMap<Place, Vec<Callback>>>,
 }
 
 impl Openings {
-    fn queues(&self) -> MutexGuard<'_, HashMap<Place, Vec<Then>>> {
+    fn queues(&self) -> MutexGuard<'_, HashMap<Place, Vec<Callback>>> {
         self.queues.lock()
     }
 
@@ -36,7 +36,7 @@ impl Openings {
     }
 
     /// Puts `then` in the queue of a partition. True if somebody has to open the partition.
-    pub(super) fn add(&self, place: Place, then: Then) -> bool {
+    pub(super) fn add(&self, place: Place, then: Callback) -> bool {
         let mut queues = self.queues();
         let is_new = !queues.contains_key(&place);
         if is_new {
@@ -52,7 +52,7 @@ impl Openings {
     }
 
     /// Takes the tasks that wait for a partition. If there are none, later tasks get the partition at once.
-    pub(super) fn take(&self, place: &Place) -> Vec<Then> {
+    pub(super) fn take(&self, place: &Place) -> Vec<Callback> {
         let mut queues = self.queues();
         let waiting = queues.get_mut(place).map(std::mem::take).unwrap_or_default();
         if waiting.is_empty() {

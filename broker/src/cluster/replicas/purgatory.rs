@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 /// Gets the result of a request.
-pub(crate) type Then = Box<dyn FnOnce(Result<(), Code>) + Send>;
+pub(crate) type Callback = Box<dyn FnOnce(Result<(), Code>) + Send>;
 
 struct Waiter {
     until: Instant,
-    then: Then,
+    then: Callback,
 }
 
 #[derive(Default)]
@@ -23,25 +23,25 @@ pub(super) struct Purgatory {
 }
 
 impl Purgatory {
-    pub(super) fn add(&mut self, end: i64, until: Instant, then: Then) {
+    pub(super) fn add(&mut self, end: i64, until: Instant, then: Callback) {
         self.waiters.insert((end, self.next), Waiter { until, then });
         self.next += 1;
     }
 
     /// Takes the requests that wait for this offset or a lower one.
-    pub(super) fn take_below(&mut self, reached: i64) -> Vec<Then> {
+    pub(super) fn take_below(&mut self, reached: i64) -> Vec<Callback> {
         let above = self.waiters.split_off(&(reached, u64::MAX));
         let below = std::mem::replace(&mut self.waiters, above);
         below.into_values().map(|waiter| waiter.then).collect()
     }
 
     /// Those who have waited as long as they asked for.
-    pub(super) fn take_late(&mut self, now: Instant) -> Vec<Then> {
+    pub(super) fn take_late(&mut self, now: Instant) -> Vec<Callback> {
         let late = self.waiters.extract_if(.., |_, waiter| waiter.until <= now);
         late.map(|(_, waiter)| waiter.then).collect()
     }
 
-    pub(super) fn take_all(&mut self) -> Vec<Then> {
+    pub(super) fn take_all(&mut self) -> Vec<Callback> {
         std::mem::take(&mut self.waiters).into_values().map(|waiter| waiter.then).collect()
     }
 }

@@ -11,7 +11,7 @@
 use super::alter_partition::{ReplicaContext, ask};
 use super::health::Health;
 use super::leader_state::{Answered, Assignment, Fetched, IsrProposal, LeaderState};
-use super::purgatory::{Purgatory, Then};
+use super::purgatory::{Callback, Purgatory};
 use super::verification_guards::VerificationGuards;
 use crate::cluster::Dir;
 use crate::cluster::image::Topic;
@@ -60,7 +60,7 @@ struct ReplicaState {
 
 impl ReplicaState {
     /// Takes all requests that wait for followers, since this broker does not lead any more.
-    fn take_waiting(&mut self) -> Vec<Then> {
+    fn take_waiting(&mut self) -> Vec<Callback> {
         self.waiting.take_all().into_iter().chain(self.deleting.take_all()).collect()
     }
 }
@@ -112,12 +112,12 @@ fn check_epoch(epoch: i32, asked: i32) -> Result<i32, Code> {
 struct Effects {
     high_watermark: Option<i64>,
     /// Requests that have waited, with their results.
-    answers: Vec<(Then, Result<(), Code>)>,
+    answers: Vec<(Callback, Result<(), Code>)>,
     wanted: Option<IsrProposal>,
 }
 
 impl Effects {
-    fn answer(&mut self, all: Vec<Then>, with: Result<(), Code>) {
+    fn answer(&mut self, all: Vec<Callback>, with: Result<(), Code>) {
         self.answers.extend(all.into_iter().map(|then| (then, with)));
     }
 }
@@ -246,7 +246,7 @@ impl Replica {
             self.log.set_high_watermark(Offset(end));
             return then(Ok(()));
         }
-        let then: Then = Box::new(then);
+        let then: Callback = Box::new(then);
         let mut state = self.state();
         let mut effects = Effects::default();
         match (&state.role, until) {
@@ -263,7 +263,7 @@ impl Replica {
     }
 
     /// The records below `start` are deleted here. Calls `then` when all followers at work have deleted them too, or at the time `until`.
-    pub(crate) fn when_deleted(self: &Arc<Replica>, start: i64, until: Instant, then: Then) {
+    pub(crate) fn when_deleted(self: &Arc<Replica>, start: i64, until: Instant, then: Callback) {
         if self.is_sole() {
             return then(Ok(()));
         }

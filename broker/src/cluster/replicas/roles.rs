@@ -5,13 +5,13 @@
 use super::health::Health;
 use super::leader_state::Assignment;
 use super::logs::Logs;
-use super::standing::{Leader, Standing};
+use super::replica_metadata::{Leader, ReplicaMetadata};
 use super::watch::{Key, Unserved, Watch};
 use super::{Ask, Replica, Replicas};
 use crate::cluster::dir_assignments::{Assign, DirAssignments};
 use crate::cluster::fetchers::Fetchers;
 use crate::cluster::image::{Partition, Topic};
-use crate::cluster::{Dir, End, Fault, Image, LastRun};
+use crate::cluster::{Dir, Fault, Image, LastRun, Shutdown};
 use crate::collections::{HashMap, HashSet};
 use crate::configs::{Defaults, bring_in_line, min_in_sync};
 use loglane::{Error, Uuid};
@@ -36,7 +36,7 @@ impl Replicas {
         fetchers: &Fetchers,
         (ask, assign): (Ask, Assign),
         last_run: LastRun,
-        end: &End,
+        end: &Shutdown,
         mut applied: impl FnMut(&Arc<Image>),
     ) -> Result<(), Fault> {
         // There is one thread that does this.
@@ -181,7 +181,7 @@ impl<'a> Roles<'a> {
         let me = self.replicas.me().0;
         for topic in image.topics.shared() {
             for (number, partition) in topic.partitions.iter().filter(|(_, one)| is_on(one, me)) {
-                let now = Standing::of(image, topic, partition, me);
+                let now = ReplicaMetadata::of(image, topic, partition, me);
                 // The controller has not accepted the epoch: the directory is from before the last registration.
                 let is_stale = self.last_run.broker_epoch.is_some() && !now.is_eligible;
                 let is_missing = || self.logs.is_missing(topic, *number);
@@ -322,7 +322,7 @@ impl<'a> Roles<'a> {
         if let Some(known) = self.replicas.get(&topic.id, number) {
             return Ok(known);
         }
-        let now = Standing::of(image, topic, partition, self.replicas.me().0);
+        let now = ReplicaMetadata::of(image, topic, partition, self.replicas.me().0);
         let is_corrupt = self.unserved.get(&key) == Some(&Unserved::Corrupt);
         if is_corrupt && now.is_withdrawn() && now.leader == Leader::Other {
             self.logs.discard(&topic.name, number, "the log does not open, and is copied again");

@@ -4,7 +4,7 @@
 
 use super::alter_partition::ReplicaContext;
 use super::leader_state::Assignment;
-use super::purgatory::Then;
+use super::purgatory::Callback;
 use super::*;
 use crate::cluster::Dir;
 use loglane::format::{BatchBuilder, Codec, stamp};
@@ -67,7 +67,7 @@ impl Cluster {
         let epoch = replica.may_append(true).unwrap();
         let options = AppendOptions { durability: Durability::Durable, leader_epoch: Some(epoch) };
         let info = replica.log.append_records(["r"], options).unwrap();
-        let then: Then = Box::new(move |result| tell.send(result).unwrap());
+        let then: Callback = Box::new(move |result| tell.send(result).unwrap());
         let until = runtime::now() + Duration::from_secs(3600);
         replica.when_committed(epoch, info.last_offset.0 + 1, Some(until), then);
         told

@@ -12,7 +12,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::purgatory::Then;
+use super::purgatory::Callback;
 use crate::sync::Mutex;
 use loglane_protocol::ResponseError as Code;
 use std::collections::BTreeMap;
@@ -61,13 +61,13 @@ enum Entry<T> {
 
 /// The admissions of a replica. Their lock is held while records or the marker of a transaction are handed to the log, which keeps their order.
 #[derive(Default)]
-pub(crate) struct VerificationGuards(Mutex<GuardTable<Then>>);
+pub(crate) struct VerificationGuards(Mutex<GuardTable<Callback>>);
 
 impl VerificationGuards {
     /// Has `then` append a batch of a transaction when the coordinator has let its producer in. Records that `then` hands to the log are before the
     /// marker that ends the transaction. It must not wait. If a number is returned, the coordinator has to be asked, and its answer goes with
     /// this number to [`VerificationGuards::entered`].
-    pub(crate) fn enter(&self, entrant: &TxnProducer, then: Then) -> Option<u64> {
+    pub(crate) fn enter(&self, entrant: &TxnProducer, then: Callback) -> Option<u64> {
         let mut admissions = self.0.lock();
         match admissions.enter(entrant, then) {
             Entry::Now(then, answer) => then(answer),

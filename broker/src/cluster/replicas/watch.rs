@@ -4,7 +4,7 @@
 
 use super::health::{LogEnd, Recovery};
 use super::leader_state::IsrProposal;
-use super::standing::{Leader, Standing};
+use super::replica_metadata::{Leader, ReplicaMetadata};
 use super::{Replica, Replicas};
 use crate::cluster::Image;
 use crate::cluster::dir_assignments::DirAssignments;
@@ -39,21 +39,21 @@ pub(super) struct Watch<'a> {
     replicas: &'a Replicas,
     dir_assignments: DirAssignments,
     /// Replicas that have a fault, or whose directory in the metadata has to change.
-    watched: BTreeMap<Key, Told>,
+    watched: BTreeMap<Key, WatchedReplica>,
     /// The directories that are full.
     full: HashSet<Uuid>,
 }
 
 /// What was last logged and asked for a replica.
 #[derive(Default)]
-struct Told {
-    state: Option<(State, Instant)>,
+struct WatchedReplica {
+    state: Option<(FaultState, Instant)>,
     asked: Option<Instant>,
 }
 
 /// What the operator is told.
 #[derive(Clone, PartialEq, Eq)]
-enum State {
+enum FaultState {
     Damaged,
     LastCopy,
     Incomplete,
@@ -85,7 +85,7 @@ impl<'a> Watch<'a> {
         let (replicas, full) = (self.replicas, &self.full);
         let standing = |(topic, number): &Key| {
             let topic = image.topics.by_id(topic)?;
-            Some(Standing::of(image, topic, topic.partitions.get(number)?, replicas.me().0))
+            Some(ReplicaMetadata::of(image, topic, topic.partitions.get(number)?, replicas.me().0))
         };
         let (mut round, mut assignments) = (Round::default(), Vec::new());
         self.watched.retain(|key, told| {
@@ -133,13 +133,13 @@ impl<'a> Watch<'a> {
     }
 }
 
-impl Told {
+impl WatchedReplica {
     /// Returns the directory to assign the replica to, if the controller has to be told, and whether the replica is healthy.
     fn tend(
         &mut self,
         replica: &Arc<Replica>,
         is_full: bool,
-        now: &Standing,
+        now: &ReplicaMetadata,
         round: &mut Round,
     ) -> (Option<Uuid>, bool) {
         let log = &replica.log;
@@ -156,7 +156,9 @@ impl Told {
         round.has_unknown_loss |= is_incomplete && !now.is_offline;
         let is_last_copy = now.peers.is_empty() || now.leader == Leader::Me && !wants_offline;
         let state = match recovery {
-            Some(Recovery::Wait(ids)) => Some(State::Waiting(ids.iter().map(|id| id.0).collect())),
+            Some(Recovery::Wait(ids)) => {
+                Some(FaultState::Waiting(ids.iter().map(|id| id.0).collect()))
+            }
             Some(Recovery::HandOver(id)) => {
                 if self.asked.is_none_or(|asked| runtime::since(asked) >= RETRY_BACKOFF) {
                     self.asked = Some(runtime::now());
@@ -164,7 +166,7 @@ impl Told {
                     let isr = vec![replica.context.me, (id, -1)];
                     replica.propose(IsrProposal { epoch, partition_epoch, isr });
                 }
-                Some(State::HandingOver(id.0))
+                Some(FaultState::HandingOver(id.0))
             }
             Some(Recovery::Lead) => {
                 let (partition, end) = (log.name(), own.offset);
@@ -172,9 +174,9 @@ impl Told {
                 round.recovered.push(replica.topic_id);
                 self.state.take().and(None)
             }
-            None if damage.is_some() && is_last_copy => Some(State::LastCopy),
-            None if damage.is_some() => Some(State::Damaged),
-            None => is_incomplete.then_some(State::Incomplete),
+            None if damage.is_some() && is_last_copy => Some(FaultState::LastCopy),
+            None if damage.is_some() => Some(FaultState::Damaged),
+            None => is_incomplete.then_some(FaultState::Incomplete),
         };
         self.log(replica, state, damage.as_ref());
         for folder in intact {
@@ -199,7 +201,7 @@ impl Told {
         (directory, is_healthy)
     }
 
-    fn log(&mut self, replica: &Replica, state: Option<State>, damage: Option<&DamagedRange>) {
+    fn log(&mut self, replica: &Replica, state: Option<FaultState>, damage: Option<&DamagedRange>) {
         let partition = replica.log.name();
         let Some(state) = state else {
             if self.state.take().is_some() {
@@ -208,25 +210,25 @@ impl Told {
             return;
         };
         let is_due =
-            |at: &Instant| runtime::since(*at) >= LOG_INTERVAL && state != State::Incomplete;
+            |at: &Instant| runtime::since(*at) >= LOG_INTERVAL && state != FaultState::Incomplete;
         if self.state.as_ref().is_some_and(|(told, at)| *told == state && !is_due(at)) {
             return;
         }
         let (from, to) = damage.map_or((-1, -1), |one| (one.offset.0, one.next_offset.0));
         match &state {
-            State::Damaged => {
+            FaultState::Damaged => {
                 tracing::warn!(%partition, from, to, "the log is damaged; the replica leaves the ISR, and copies the records again from a leader that has them");
             }
-            State::LastCopy => {
+            FaultState::LastCopy => {
                 tracing::error!(%partition, from, to, "the log is damaged and is the last copy in the ISR; the records around the damage are served. Readers skip the damage if no other replica can have its records");
             }
-            State::Incomplete => {
+            FaultState::Incomplete => {
                 tracing::info!(%partition, "the replica may lack committed records, and does not lead before it has caught up");
             }
-            State::Waiting(brokers) => {
+            FaultState::Waiting(brokers) => {
                 tracing::warn!(%partition, ?brokers, "elected with a log that may lack committed records; waiting for these brokers, whose logs may be longer. If one is gone for good, run kafka-cluster.sh unregister --id N");
             }
-            State::HandingOver(broker) => {
+            FaultState::HandingOver(broker) => {
                 tracing::warn!(%partition, broker, "elected with a log that lacks records; handing the partition over to the broker with the longest log");
             }
         }

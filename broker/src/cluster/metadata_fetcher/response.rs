@@ -18,30 +18,30 @@ pub(super) const WAIT_MS: i32 = 500;
 /// Most bytes of a response, except for a single larger batch.
 pub(super) const BYTES_MAX: i32 = 8 << 20;
 /// A controller that has not answered after this time is asked no more.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2 + WAIT_MS as u64 / 1000);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2 + WAIT_MS as u64 / 1000);
 
 /// Why a round has brought nothing.
-pub(super) enum Trouble {
+pub(super) enum FetchError {
     /// It may go better with another controller.
-    Line(io::Error),
+    Retriable(io::Error),
     /// It will not.
     Fault(Fault),
 }
 
-impl From<io::Error> for Trouble {
-    fn from(error: io::Error) -> Trouble {
-        Trouble::Line(error)
+impl From<io::Error> for FetchError {
+    fn from(error: io::Error) -> FetchError {
+        FetchError::Retriable(error)
     }
 }
 
-impl From<Fault> for Trouble {
-    fn from(fault: Fault) -> Trouble {
-        Trouble::Fault(fault)
+impl From<Fault> for FetchError {
+    fn from(fault: Fault) -> FetchError {
+        FetchError::Fault(fault)
     }
 }
 
 /// What a controller has answered to a Fetch.
-pub(super) enum Said {
+pub(super) enum FetchOutcome {
     /// It leads, and this is what its log has.
     Log(Box<PartitionData>),
     /// It has named a leader that was not known here, with this address.
@@ -53,7 +53,7 @@ pub(super) fn said(
     node: &Node,
     controllers: &Controllers,
     response: FetchResponse,
-) -> Result<Said, Trouble> {
+) -> Result<FetchOutcome, FetchError> {
     if response.error_code == Code::InconsistentClusterId.code() {
         let why = format!("the controllers are not those of the cluster {}", node.cluster);
         return Err(Fault(why).into());
@@ -63,7 +63,7 @@ pub(super) fn said(
     let partition = partitions.next().filter(|_| response.error_code == 0);
     let partition = partition.ok_or_else(|| refused(response.error_code))?;
     if partition.error_code == 0 {
-        return Ok(Said::Log(Box::new(partition)));
+        return Ok(FetchOutcome::Log(Box::new(partition)));
     }
     let (id, epoch) = (partition.current_leader.leader_id.0, partition.current_leader.leader_epoch);
     let endpoint =
@@ -72,7 +72,7 @@ pub(super) fn said(
         .and_then(|endpoint| Some((endpoint.host.to_string(), u16::try_from(endpoint.port).ok()?)));
     match address {
         Some(address) if controllers.learn(Leader { id, epoch, address: address.clone() }) => {
-            Ok(Said::Leader(address))
+            Ok(FetchOutcome::Leader(address))
         }
         _ => Err(refused(partition.error_code).into()),
     }

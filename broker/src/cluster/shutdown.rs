@@ -9,14 +9,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// A thread that waits looks this often whether somebody has given up the start.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Shared by the threads of a member.
 #[derive(Clone, Default)]
-pub(crate) struct End(Arc<State>);
+pub(crate) struct Shutdown(Arc<ShutdownState>);
 
 #[derive(Default)]
-struct State {
+struct ShutdownState {
     is_set: Mutex<bool>,
     changed: Condvar,
     /// Whoever starts the broker sets this to give up, as long as it has not joined the cluster.
@@ -24,9 +24,9 @@ struct State {
     has_joined: AtomicBool,
 }
 
-impl End {
-    pub(super) fn new(gives_up: Option<Arc<AtomicBool>>) -> End {
-        End(Arc::new(State { gives_up, ..State::default() }))
+impl Shutdown {
+    pub(super) fn new(gives_up: Option<Arc<AtomicBool>>) -> Shutdown {
+        Shutdown(Arc::new(ShutdownState { gives_up, ..ShutdownState::default() }))
     }
 
     /// From now on the broker leaves in order.
@@ -45,7 +45,7 @@ impl End {
 
     /// Whether the start was given up.
     pub(super) fn is_given_up(&self) -> bool {
-        let State { gives_up, has_joined, .. } = &*self.0;
+        let ShutdownState { gives_up, has_joined, .. } = &*self.0;
         let gives_up = gives_up.as_ref().is_some_and(|gives_up| gives_up.load(Ordering::Relaxed));
         gives_up && !has_joined.load(Ordering::Relaxed)
     }
@@ -59,7 +59,7 @@ impl End {
             if left.is_zero() {
                 return false;
             }
-            is_set = self.0.changed.wait_timeout(is_set, left.min(LOOK_EVERY)).0;
+            is_set = self.0.changed.wait_timeout(is_set, left.min(POLL_INTERVAL)).0;
         }
         true
     }

@@ -1,14 +1,14 @@
 //! Heartbeats: by them the controllers know that the broker is there, what it wants, and how much of the metadata it has.
 //!
 //! ```text
-//! CatchUp ── the controllers say that it has ─▶ Serve ── unfenced ─▶ … ─▶ Leave ── nothing is led here any more ─▶ the end
+//! CatchUp ── the controllers say that it has ─▶ Serve ── unfenced ─▶ … ─▶ ControlledShutdown ── nothing is led here any more ─▶ the end
 //! ```
 
 #![forbid(unsafe_code)]
 
 use super::controllers::ControllerChannel;
-use super::log::Applied;
-use super::{End, Fault, Node};
+use super::metadata_fetcher::Applied;
+use super::{Fault, Node, Shutdown};
 use crate::runtime;
 use crate::sync::{Condvar, Mutex};
 use loglane::Uuid;
@@ -18,41 +18,41 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Time between heartbeats while the controllers have not done yet what the broker wants.
-const SOON: Duration = Duration::from_millis(20);
+const PENDING_INTERVAL: Duration = Duration::from_millis(20);
 /// What is wrong with heartbeats is told this often.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What the broker wants of the controllers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Wish {
+pub(super) enum Target {
     /// To know when it has read enough of the metadata.
     CatchUp,
     /// To be told to clients.
     Serve,
     /// To leave without harm.
-    Leave,
+    ControlledShutdown,
 }
 
 /// Shared by the thread of heartbeats and those that wait for what they bring.
-pub(super) struct Heart {
-    state: Mutex<State>,
+pub(super) struct Lifecycle {
+    state: Mutex<LifecycleState>,
     changed: Condvar,
 }
 
-struct State {
-    wish: Wish,
+struct LifecycleState {
+    wish: Target,
     is_fulfilled: bool,
     is_over: bool,
 }
 
-impl Heart {
-    pub(super) fn new() -> Heart {
-        let state = State { wish: Wish::CatchUp, is_fulfilled: false, is_over: false };
-        Heart { state: Mutex::new(state), changed: Condvar::default() }
+impl Lifecycle {
+    pub(super) fn new() -> Lifecycle {
+        let state = LifecycleState { wish: Target::CatchUp, is_fulfilled: false, is_over: false };
+        Lifecycle { state: Mutex::new(state), changed: Condvar::default() }
     }
 
     /// Waits until the controllers have fulfilled a wish. False if they have not in time, or if there are no heartbeats any more.
-    pub(super) fn wait(&self, wish: Wish, time: Duration) -> bool {
+    pub(super) fn wait(&self, wish: Target, time: Duration) -> bool {
         let until = runtime::now() + time;
         let mut state = self.state.lock();
         if state.wish != wish {
@@ -76,13 +76,14 @@ impl Heart {
     }
 
     /// Notes what a heartbeat has brought, and waits until the next one is due. False if there is to be none.
-    fn rest(&self, wish: Wish, is_fulfilled: bool, interval: Duration) -> bool {
+    fn rest(&self, wish: Target, is_fulfilled: bool, interval: Duration) -> bool {
         let mut state = self.state.lock();
         if state.wish == wish && is_fulfilled && !state.is_fulfilled {
             state.is_fulfilled = true;
             self.changed.notify_all();
         }
-        let until = runtime::now() + if state.is_fulfilled { interval } else { SOON.min(interval) };
+        let until = runtime::now()
+            + if state.is_fulfilled { interval } else { PENDING_INTERVAL.min(interval) };
         while !state.is_over && state.wish == wish {
             let left = until.saturating_duration_since(runtime::now());
             if left.is_zero() {
@@ -90,14 +91,14 @@ impl Heart {
             }
             state = self.changed.wait_timeout(state, left).0;
         }
-        let has_left = state.wish == Wish::Leave && state.is_fulfilled;
+        let has_left = state.wish == Target::ControlledShutdown && state.is_fulfilled;
         !state.is_over && !has_left
     }
 }
 
 /// Sends the heartbeats of a registered broker.
-pub(super) struct Beats {
-    pub(super) heart: Arc<Heart>,
+pub(super) struct HeartbeatSender {
+    pub(super) lifecycle: Arc<Lifecycle>,
     pub(super) line: ControllerChannel,
     pub(super) node: Arc<Node>,
     pub(super) broker_epoch: i64,
@@ -105,19 +106,19 @@ pub(super) struct Beats {
     /// The directories in which no replicas are to be placed.
     pub(super) cordoned: Vec<Uuid>,
     pub(super) interval: Duration,
-    pub(super) end: End,
+    pub(super) end: Shutdown,
 }
 
-impl Beats {
+impl HeartbeatSender {
     /// Runs until the broker has left, or its member ends.
     ///
     /// # Errors
     /// If the controllers have another broker by this id.
     pub(super) fn run(mut self) -> Result<(), Fault> {
-        let (mut wish, mut told) = (Wish::CatchUp, None::<Instant>);
+        let (mut wish, mut told) = (Target::CatchUp, None::<Instant>);
         let mut fulfilled = false;
-        while self.heart.rest(wish, fulfilled, self.interval) && !self.end.is_set() {
-            wish = self.heart.state.lock().wish;
+        while self.lifecycle.rest(wish, fulfilled, self.interval) && !self.end.is_set() {
+            wish = self.lifecycle.state.lock().wish;
             // An answer that comes late is for an offset that is old.
             let answer = self.line.call(&self.request(wish), runtime::now() + self.interval);
             let why = match answer {
@@ -132,7 +133,7 @@ impl Beats {
                 Err(error) => error.to_string(),
             };
             fulfilled = false;
-            if told.is_none_or(|told| runtime::since(told) > TELL_EVERY) && !self.end.is_set() {
+            if told.is_none_or(|told| runtime::since(told) > LOG_INTERVAL) && !self.end.is_set() {
                 told = Some(runtime::now());
                 tracing::warn!(why, "the controllers do not take the heartbeats of this broker");
             }
@@ -140,13 +141,13 @@ impl Beats {
         Ok(())
     }
 
-    fn request(&self, wish: Wish) -> BrokerHeartbeatRequest {
+    fn request(&self, wish: Target) -> BrokerHeartbeatRequest {
         BrokerHeartbeatRequest::default()
             .with_broker_id(self.node.id.into())
             .with_broker_epoch(self.broker_epoch)
             .with_current_metadata_offset(self.applied.offset())
-            .with_want_fence(wish == Wish::CatchUp)
-            .with_want_shut_down(wish == Wish::Leave)
+            .with_want_fence(wish == Target::CatchUp)
+            .with_want_shut_down(wish == Target::ControlledShutdown)
             .with_cordoned_log_dirs(Some(self.cordoned.clone()))
     }
 
@@ -165,10 +166,10 @@ impl Beats {
     }
 }
 
-fn is_fulfilled(wish: Wish, response: &BrokerHeartbeatResponse) -> bool {
+fn is_fulfilled(wish: Target, response: &BrokerHeartbeatResponse) -> bool {
     match wish {
-        Wish::CatchUp => response.is_caught_up,
-        Wish::Serve => !response.is_fenced,
-        Wish::Leave => response.should_shut_down,
+        Target::CatchUp => response.is_caught_up,
+        Target::Serve => !response.is_fenced,
+        Target::ControlledShutdown => response.should_shut_down,
     }
 }

@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::response::{PATIENCE, Said, Trouble, said};
+use super::response::{FetchError, FetchOutcome, REQUEST_TIMEOUT, said};
 use crate::cluster::client::Backoff;
 use crate::cluster::connection::{Address, Connection};
 use crate::cluster::controllers::Controllers;
@@ -40,7 +40,7 @@ impl Search {
     }
 
     /// Returns the address of the active controller. [`Controllers`] knows of a new one as soon as anybody has named it.
-    pub(super) fn run(self: Arc<Search>) -> Result<Address, Trouble> {
+    pub(super) fn run(self: Arc<Search>) -> Result<Address, FetchError> {
         let mut addresses = self.controllers.known.clone();
         addresses.extend(self.controllers.leader().map(|leader| leader.address));
         addresses.sort();
@@ -53,14 +53,14 @@ impl Search {
             runtime::spawn("loglane-search", ask).map(|thread| threads.push(thread))
         });
         drop(sender);
-        let found = started.map_err(Trouble::from).and_then(|()| self.first_of(&results));
+        let found = started.map_err(FetchError::from).and_then(|()| self.first_of(&results));
         self.is_over.store(true, Ordering::Relaxed);
         threads.into_iter().for_each(Thread::join);
         found
     }
 
     /// Waits until a thread has found the controller. A controller of another cluster is a fault only if no other one helps.
-    fn first_of(&self, results: &Receiver<Result<Address, Fault>>) -> Result<Address, Trouble> {
+    fn first_of(&self, results: &Receiver<Result<Address, Fault>>) -> Result<Address, FetchError> {
         let (mut until, mut fault) = (runtime::now() + SEARCH_TIME, None);
         loop {
             let has_joined = self.controllers.leader().is_some();
@@ -68,7 +68,7 @@ impl Search {
                 Ok(Ok(address)) => return Ok(address),
                 Ok(Err(foreign)) => {
                     if !has_joined {
-                        until = until.min(runtime::now() + PATIENCE);
+                        until = until.min(runtime::now() + REQUEST_TIMEOUT);
                     }
                     fault = Some(foreign);
                 }
@@ -88,11 +88,11 @@ impl Search {
         let (mut connection, mut backoff) = (None, Backoff::new());
         loop {
             match self.ask(address, &mut connection) {
-                Ok(Said::Log(_)) => return Some(Ok(address.clone())),
-                Ok(Said::Leader(leader)) => return Some(Ok(leader)),
-                Err(Trouble::Fault(fault)) => return Some(Err(fault)),
-                Err(Trouble::Line(_)) if is_over() => return None,
-                Err(Trouble::Line(why)) => self.controllers.note(&why),
+                Ok(FetchOutcome::Log(_)) => return Some(Ok(address.clone())),
+                Ok(FetchOutcome::Leader(leader)) => return Some(Ok(leader)),
+                Err(FetchError::Fault(fault)) => return Some(Err(fault)),
+                Err(FetchError::Retriable(_)) if is_over() => return None,
+                Err(FetchError::Retriable(why)) => self.controllers.note(&why),
             }
             if self.controllers.pause_unless(backoff.next(), is_over) || is_over() {
                 return None;
@@ -100,9 +100,13 @@ impl Search {
         }
     }
 
-    fn ask(&self, address: &Address, kept: &mut Option<Connection>) -> Result<Said, Trouble> {
+    fn ask(
+        &self,
+        address: &Address,
+        kept: &mut Option<Connection>,
+    ) -> Result<FetchOutcome, FetchError> {
         let mut connection = kept.take().map_or_else(|| self.open(address), Ok)?;
-        let response = connection.call(&self.request, PATIENCE)?;
+        let response = connection.call(&self.request, REQUEST_TIMEOUT)?;
         *kept = Some(connection);
         said(&self.node, &self.controllers, response)
     }

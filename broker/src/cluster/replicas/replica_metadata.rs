@@ -18,7 +18,7 @@ use loglane_protocol::messages::BrokerId;
 const KNOWS_DIRECTORIES: i16 = 17;
 const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 
-pub(super) struct Standing {
+pub(super) struct ReplicaMetadata {
     pub(super) leader: Leader,
     pub(super) leader_epoch: i32,
     pub(super) partition_epoch: i32,
@@ -53,13 +53,13 @@ pub(super) struct Peer {
     pub(super) is_electable: bool,
 }
 
-impl Standing {
+impl ReplicaMetadata {
     pub(super) fn of(
         image: &Image,
         topic: &Topic,
         partition: &Partition,
         me: BrokerId,
-    ) -> Standing {
+    ) -> ReplicaMetadata {
         let is_eligible = |id| partition.isr.contains(&id) || partition.eligible.contains(&id);
         let is_offline = |id| {
             let placed = image.nodes.get(&id).zip(partition.directory_of(id));
@@ -76,7 +76,7 @@ impl Standing {
             (is_live || !is_unclean).then_some(Peer { id: *id, is_live, is_in_isr, is_electable })
         });
         let version = image.features.get("metadata.version");
-        Standing {
+        ReplicaMetadata {
             leader: match partition.leader {
                 BrokerId(..0) => Leader::None,
                 leader if leader == me => Leader::Me,

@@ -25,7 +25,7 @@ use loglane::Uuid;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::FetchRequest;
 use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
-use response::{BYTES_MAX, PATIENCE, Said, Trouble, WAIT_MS, hand_on, said};
+use response::{BYTES_MAX, FetchError, FetchOutcome, REQUEST_TIMEOUT, WAIT_MS, hand_on, said};
 use search::Search;
 use snapshot::Snapshot;
 use std::io;
@@ -37,7 +37,7 @@ use tail::{Position, Tail};
 /// The id of the topic, which is the same in every cluster.
 const TOPIC_ID: Uuid = Uuid::from_u128(1);
 /// What keeps the metadata from coming is told this often.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The last offset that was handed on, for heartbeats. −1 before the first one.
 #[derive(Clone)]
@@ -57,7 +57,7 @@ impl Applied {
     }
 }
 
-pub(crate) struct Log<F> {
+pub(crate) struct MetadataFetcher<F> {
     node: Arc<Node>,
     controllers: Arc<Controllers>,
     follower: F,
@@ -69,14 +69,14 @@ pub(crate) struct Log<F> {
     connection: Option<Connection>,
 }
 
-impl<F: MetadataListener> Log<F> {
+impl<F: MetadataListener> MetadataFetcher<F> {
     pub(crate) fn new(
         node: &Arc<Node>,
         controllers: &Arc<Controllers>,
         follower: F,
         applied: &Applied,
-    ) -> Log<F> {
-        Log {
+    ) -> MetadataFetcher<F> {
+        MetadataFetcher {
             node: Arc::clone(node),
             controllers: Arc::clone(controllers),
             follower,
@@ -101,12 +101,12 @@ impl<F: MetadataListener> Log<F> {
                     (succeeded, backoff) = (runtime::now(), Backoff::new());
                     continue;
                 }
-                Err(Trouble::Fault(fault)) => return Err(fault),
-                Err(Trouble::Line(why)) => why,
+                Err(FetchError::Fault(fault)) => return Err(fault),
+                Err(FetchError::Retriable(why)) => why,
             };
             tracing::debug!(%why, "the metadata log was not read");
             self.controllers.note(&why);
-            if runtime::since(succeeded) > TELL_EVERY && runtime::since(told) > TELL_EVERY {
+            if runtime::since(succeeded) > LOG_INTERVAL && runtime::since(told) > LOG_INTERVAL {
                 told = runtime::now();
                 let seconds = runtime::since(succeeded).as_secs();
                 tracing::warn!(%why, seconds, "no controller gives the metadata log");
@@ -118,15 +118,15 @@ impl<F: MetadataListener> Log<F> {
     }
 
     /// Asks for what is new, and hands on what is committed.
-    fn round(&mut self) -> Result<(), Trouble> {
+    fn round(&mut self) -> Result<(), FetchError> {
         if self.address.is_none() {
             self.address = Some(Search::new(&self.node, &self.controllers, self.request()).run()?);
         }
         let request = self.request();
-        let response = self.connected()?.call(&request, PATIENCE)?;
+        let response = self.connected()?.call(&request, REQUEST_TIMEOUT)?;
         let partition = match said(&self.node, &self.controllers, response)? {
-            Said::Log(partition) => partition,
-            Said::Leader(address) => {
+            FetchOutcome::Log(partition) => partition,
+            FetchOutcome::Leader(address) => {
                 (self.address, self.connection) = (Some(address), None);
                 return Ok(());
             }
@@ -185,7 +185,7 @@ impl<F: MetadataListener> Log<F> {
     }
 
     /// Takes a snapshot over, in place of all that is known.
-    fn load(&mut self, end: Position) -> Result<(), Trouble> {
+    fn load(&mut self, end: Position) -> Result<(), FetchError> {
         let epoch = self.controllers.leader().map_or(0, |leader| leader.epoch);
         tracing::info!(offset = end.offset, "the metadata comes as a snapshot");
         self.follower.begin_snapshot();
@@ -200,11 +200,11 @@ impl<F: MetadataListener> Log<F> {
         Ok(())
     }
 
-    fn pieces(&mut self, end: Position, epoch: i32) -> Result<(), Trouble> {
+    fn pieces(&mut self, end: Position, epoch: i32) -> Result<(), FetchError> {
         let node = Arc::clone(&self.node);
         let mut snapshot = Snapshot::new(&node, end, epoch);
         while let Some(request) = snapshot.request() {
-            let response = self.connected()?.call(&request, PATIENCE)?;
+            let response = self.connected()?.call(&request, REQUEST_TIMEOUT)?;
             snapshot.take(response, &mut self.follower)?;
         }
         Ok(())

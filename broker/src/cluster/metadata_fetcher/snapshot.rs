@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::response::{BYTES_MAX, Trouble, hand_on};
+use super::response::{BYTES_MAX, FetchError, hand_on};
 use super::tail::Position;
 use crate::cluster::{MetadataListener, Node};
 use bytes::{Buf, BytesMut};
@@ -58,7 +58,7 @@ impl Snapshot<'_> {
         &mut self,
         response: FetchSnapshotResponse,
         follower: &mut impl MetadataListener,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), FetchError> {
         let mut partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
         let piece = partitions.next().ok_or_else(|| {
             io::Error::other(format!("there is no snapshot, but error {}", response.error_code))
