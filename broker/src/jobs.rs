@@ -1,4 +1,4 @@
-//! Threads for work that event loops must not do: work that takes longer, and work that is due later.
+//! Threads for work that event loops must not do, since it takes longer or is due later (Kafka: `KafkaScheduler`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Starts a broker and stops it.
+//! Starts a broker and stops it (Kafka: `BrokerServer`).
 
 #![forbid(unsafe_code)]
 

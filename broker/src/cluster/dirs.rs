@@ -1,4 +1,4 @@
-//! The directories of a member (`log.dirs`). Each has an engine of its own, so its journal is on the same disk as its logs.
+//! The log directories of a member (Kafka: `LogManager`). Each has an engine of its own, so its journal is on the same disk as its logs.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! Heartbeats: by them the controllers know that the broker is there, what it wants, and how much of the metadata it has.
+//! Heartbeats and controlled shutdown (Kafka: `BrokerLifecycleManager`). A heartbeat keeps the broker's session alive, asks to be fenced,
+//! unfenced or shut down, and names the offset of its metadata.
 //!
 //! ```text
 //! CatchUp ── the controllers say that it has ─▶ Serve ── unfenced ─▶ … ─▶ ControlledShutdown ── nothing is led here any more ─▶ the end
@@ -135,7 +136,7 @@ impl HeartbeatSender {
             fulfilled = false;
             if told.is_none_or(|told| runtime::since(told) > LOG_INTERVAL) && !self.end.is_set() {
                 told = Some(runtime::now());
-                tracing::warn!(why, "the controllers do not take the heartbeats of this broker");
+                tracing::warn!(why, "BrokerHeartbeat failed; retrying");
             }
         }
         Ok(())

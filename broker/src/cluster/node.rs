@@ -1,4 +1,4 @@
-//! Who this broker is in its cluster, by the `meta.properties` of its directory.
+//! The ids of this broker, its cluster and its directory, from `meta.properties` (Kafka: `MetaProperties`).
 
 #![forbid(unsafe_code)]
 

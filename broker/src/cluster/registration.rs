@@ -1,4 +1,4 @@
-//! Registers the broker with the controllers, at each start anew.
+//! Registers the broker with the controllers at each start (Kafka: `BrokerLifecycleManager`).
 
 #![forbid(unsafe_code)]
 

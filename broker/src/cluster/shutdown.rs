@@ -1,4 +1,4 @@
-//! Ends the threads of a member: all of them look at it while they wait.
+//! The signal that ends the threads of a member. Each of them checks it while it waits.
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! Follows the metadata log of the controllers, `__cluster_metadata`, as an observer: it asks the active controller for what is new, and hands
-//! on what is committed. Nothing is stored here.
+//! Fetches the metadata log `__cluster_metadata` from the active controller, and hands on what is committed (Kafka: `KafkaRaftClient` as an
+//! observer). Nothing is stored here.
 //!
 //! ```text
 //! Fetch ─▶ records ─▶ Tail ── below the high watermark ─▶ Follower
@@ -104,12 +104,12 @@ impl<F: MetadataListener> MetadataFetcher<F> {
                 Err(FetchError::Fault(fault)) => return Err(fault),
                 Err(FetchError::Retriable(why)) => why,
             };
-            tracing::debug!(%why, "the metadata log was not read");
+            tracing::debug!(%why, "a fetch of the metadata log failed; retrying");
             self.controllers.note(&why);
             if runtime::since(succeeded) > LOG_INTERVAL && runtime::since(told) > LOG_INTERVAL {
                 told = runtime::now();
                 let seconds = runtime::since(succeeded).as_secs();
-                tracing::warn!(%why, seconds, "no controller gives the metadata log");
+                tracing::warn!(%why, seconds, "fetches of the metadata log fail at all controllers; retrying");
             }
             (self.address, self.connection) = (None, None);
             self.controllers.end.pause(backoff.next());
@@ -187,7 +187,7 @@ impl<F: MetadataListener> MetadataFetcher<F> {
     /// Takes a snapshot over, in place of all that is known.
     fn load(&mut self, end: Position) -> Result<(), FetchError> {
         let epoch = self.controllers.leader().map_or(0, |leader| leader.epoch);
-        tracing::info!(offset = end.offset, "the metadata comes as a snapshot");
+        tracing::info!(offset = end.offset, "loading a snapshot of the metadata");
         self.follower.begin_snapshot();
         if let Err(trouble) = self.pieces(end, epoch) {
             self.follower.give_up_snapshot();

@@ -1,4 +1,4 @@
-//! A snapshot of the metadata, which comes in pieces. Each batch is handed on as soon as all of it is here.
+//! FetchSnapshot: a snapshot of the metadata, which comes in pieces (Kafka: `SnapshotReader`). Each batch is handed on as soon as it is whole.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The end of the metadata log as it is known here: records that may still be cut off, behind those that were handed on.
+//! The end of the metadata log: records above its high watermark, which may still be truncated.
 
 #![forbid(unsafe_code)]
 
