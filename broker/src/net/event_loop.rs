@@ -307,7 +307,7 @@ impl<H: Handler> EventLoop<H> {
                 }
             }
             Mail::HangUp { connection } => self.remove(connection),
-            Mail::Responder { connection, sequence, response } => {
+            Mail::Response { connection, sequence, response } => {
                 if let Some(known) = self.connections.get_mut(&connection) {
                     self.appends -= known.appends();
                     known.answered(sequence, response);

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// One thing for an event loop to do.
 pub(crate) enum Mail {
     /// The answer to a request; `None` if the client expects none.
-    Responder { connection: u64, sequence: u64, response: Option<Response> },
+    Response { connection: u64, sequence: u64, response: Option<Response> },
     /// Ends a connection, since one of its requests cannot be answered.
     HangUp { connection: u64 },
     /// Throttles a client that has exceeded its quota: its next requests wait for this time.

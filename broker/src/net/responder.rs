@@ -129,7 +129,7 @@ impl Responder {
             traffic.append(came.elapsed());
         }
         let (connection, sequence) = (self.connection, self.sequence);
-        self.outbox.post(Mail::Responder { connection, sequence, response });
+        self.outbox.post(Mail::Response { connection, sequence, response });
     }
 }
 

@@ -59,7 +59,7 @@ impl<H: Handler> Connections<H> {
                     task();
                     continue;
                 }
-                Mail::Responder { connection, response, .. } => (connection as usize, response),
+                Mail::Response { connection, response, .. } => (connection as usize, response),
                 Mail::HangUp { connection } => (connection as usize, None),
                 _ => continue,
             };
