@@ -20,6 +20,8 @@
 //! | `topics` | topics by name and id, from the metadata image |
 //! | `controller` | changes the metadata: in files of a single broker, or by Kafka's controllers |
 //! | `runtime` | time, threads, sockets and small files, real or simulated |
+//! | `host` | where a server gets its engines, listeners and event loops, real or simulated |
+//! | `sim`, `planted` | the deterministic simulation of a cluster, and the bugs that it has to catch |
 //! | `clock` | the steady clock and the date, and which is for what |
 //! | `security` | logins, users, what each may do |
 //! | `configs` | Kafka's settings as its tools name and show them, and the options of a broker |

@@ -379,7 +379,7 @@ impl Partition {
     /// Notes that a leader of this epoch begins at the log end, and gives the log end. Appends with an older epoch are fenced from now on.
     /// A leader calls this when it is elected: its followers ask where epochs end before it has appended anything.
     ///
-    /// The note stays until the log is closed or parked. After that only epochs with records are known, as with Kafka.
+    /// The note stays until the engine is closed, also while the partition is parked. After that only epochs with records are known, as with Kafka.
     ///
     /// # Errors
     /// [`Error::EpochFenced`] if a later epoch is known, [`Error::PartitionFailed`], [`Error::Io`], [`Error::Closed`].
