@@ -99,8 +99,15 @@ impl Log {
             if goes_whole { None } else { self.shared.locate(segment, &mut headers, offset)? };
         let otherwise = if goes_whole { 0 } else { segment.tail().bytes.into() };
         let position = found.as_ref().map_or(otherwise, |(at, _)| *at);
-        let position = u32::try_from(position).unwrap_or(u32::MAX);
+        let mut position = u32::try_from(position).unwrap_or(u32::MAX);
         let mut end = self.end_before(segment, &file, position)?;
+        if end.is_some_and(|end| end > offset) {
+            // The search has passed over a damaged batch whose base offset is too high. The log must not end with it.
+            walk(segment, &file, 0, position, |header, at| {
+                position = if header.next_offset() > offset { position.min(at) } else { position };
+            })?;
+            end = self.end_before(segment, &file, position)?;
+        }
         if let (None, Some((_, header))) = (end, &found) {
             // Damage lies between, whose offsets are not given again.
             end = Some(header.base_offset.min(offset));

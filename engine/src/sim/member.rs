@@ -130,3 +130,22 @@ fn a_crash_in_an_open_on_a_full_disk_costs_no_record_and_the_epoch_only_with_the
     }
     assert!(lost > 0, "no crash came between the two session files");
 }
+
+#[test]
+fn a_truncation_removes_a_last_batch_whose_base_offset_has_a_flipped_bit() {
+    let (world, engine, partition) = new_member(1);
+    (0..3).for_each(|_| replicate(&partition, 5));
+    let last = partition.stat().bytes / 3 * 2;
+    drop(partition);
+    engine.close().unwrap();
+    // Offset 2 becomes 65,538.
+    let segment = Path::new(DIR).join("t-0/00000000000000000000.log");
+    assert!(world.flip_bit(segment, (last + 5) * 8));
+    let engine = open(&world).unwrap();
+    let partition = engine.partition("t", 0).unwrap();
+    engine.scrub_for(Duration::MAX).unwrap();
+    assert_eq!(partition.first_damage().map(|damage| damage.offset), Some(Offset(2)));
+    assert_eq!(partition.log_end_offset(), Offset(65_539));
+    assert_eq!(partition.truncate(Offset(10)).unwrap(), Offset(2));
+    assert_eq!(partition.stat().bytes, last);
+}
