@@ -345,11 +345,13 @@ impl Fetcher {
                 self.refused(fetch, Code::OffsetOutOfRange.code());
                 return Ok(());
             }
-            let (partition, from) = (replica.log.name(), fetch.from.0);
-            tracing::info!(%partition, from, to = start.0, "the leader has deleted what this replica lacks; moving the log start to the leader's");
-            match fetch.is_probe {
-                true => Some(replica.delete_damage(*epoch, start)),
-                false => fetch.change(|log| log.reset(start).map(drop)),
+            if fetch.is_probe {
+                // Deleting the damaged records is not enough: with a wrong base offset the log would keep them, and end in the wrong place.
+                Some(replica.truncate_at_damage(*epoch))
+            } else {
+                let (partition, from) = (replica.log.name(), fetch.from.0);
+                tracing::info!(%partition, from, to = start.0, "the leader has deleted what this replica lacks; moving the log start to the leader's");
+                fetch.change(|log| log.reset(start).map(drop))
             }
         };
         if let Some(Err(error)) = changed {

@@ -15,7 +15,12 @@ impl Replica {
     /// Truncates the damaged part of the log, which the leader of this epoch has. Nothing happens if the replica has another leader
     /// by now, or may be elected.
     pub(crate) fn truncate_at_damage(&self, epoch: i32) -> Result<()> {
-        self.repair(epoch, |log| {
+        let repaired = self.while_following(epoch, |log| {
+            let mut health = self.health();
+            let FetchMode::Probe(offset) = health.fetch_mode() else { return Ok(()) };
+            // First of all, so that the replica does not go online when the damage is gone.
+            health.truncated(None, Some(offset));
+            drop(health);
             let truncation = log.truncate_at_damage()?;
             if let Some(truncation) = &truncation {
                 tracing::warn!(
@@ -25,33 +30,6 @@ impl Replica {
                     "truncated the damaged log, and copying it again from the leader; the damaged files are kept in this folder"
                 );
             }
-            Ok(truncation)
-        })
-    }
-
-    /// Deletes the records below the leader's log start, among which is the damage.
-    pub(crate) fn delete_damage(&self, epoch: i32, leader_start: Offset) -> Result<()> {
-        self.repair(epoch, |log| {
-            // What the leader has deleted was committed.
-            match log.set_high_watermark(leader_start) < leader_start {
-                true => log.reset(leader_start).map(|_| None),
-                false => log.delete_records_over_pins(leader_start).map(|_| None),
-            }
-        })
-    }
-
-    fn repair(
-        &self,
-        epoch: i32,
-        change: impl FnOnce(&loglane::Partition) -> Result<Option<loglane::DamageTruncation>>,
-    ) -> Result<()> {
-        let repaired = self.while_following(epoch, |log| {
-            let mut health = self.health();
-            let FetchMode::Probe(offset) = health.fetch_mode() else { return Ok(()) };
-            // First of all, so that the replica does not go online when the damage is gone.
-            health.truncated(None, Some(offset));
-            drop(health);
-            let truncation = change(log)?;
             let damage = log.first_damage().map(|damage| damage.offset);
             self.health().truncated(truncation, damage);
             Ok(())
