@@ -77,6 +77,10 @@ const OTHERS_IN_KERNEL_MAX: usize = 32;
 /// When to try again what the kernel had no memory for, or interrupted.
 const RETRY_AFTER: Duration = Duration::from_millis(1);
 
+/// The longest sleep while the kernel has operations. On a busy Linux 7.3 a ring was seen with deferred completions and IORING_SQ_TASKRUN
+/// set, while its eventfd was not raised.
+const SLEEP_WITH_OPERATIONS_MAX: Duration = Duration::from_millis(100);
+
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
 /// A lane on a ring of its own.
@@ -318,7 +322,8 @@ impl Lane for RingLane {
                 let soon = timeout.map_or(RETRY_AFTER, |time| time.min(RETRY_AFTER));
                 sleep_on(&self.waker, Some(soon))?;
             } else if timeout != Some(Duration::ZERO) {
-                sleep_on(&self.waker, timeout)?;
+                let limit = (self.in_kernel() > 0).then_some(SLEEP_WITH_OPERATIONS_MAX);
+                sleep_on(&self.waker, timeout.into_iter().chain(limit).min())?;
             }
         }
         self.waker.drain();
