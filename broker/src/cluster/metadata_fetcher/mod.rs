@@ -141,14 +141,13 @@ impl<F: MetadataListener> MetadataFetcher<F> {
         }
         self.high_watermark = partition.high_watermark;
         let appended = self.tail.append(&partition.records.unwrap_or_default());
-        let mut is_new = false;
+        let mut new_end = None;
         while let Some((end, batch)) = self.tail.next(self.high_watermark) {
             hand_on(&mut self.follower, &batch)?;
-            self.applied.set_end(end.offset);
-            is_new = true;
+            new_end = Some(end.offset);
         }
-        if is_new {
-            self.follower.publish();
+        if let Some(end) = new_end {
+            self.publish(end);
         }
         Ok(appended?)
     }
@@ -195,9 +194,15 @@ impl<F: MetadataListener> MetadataFetcher<F> {
         }
         self.follower.end_snapshot(end.offset, end.epoch)?;
         self.tail = Tail::behind(end);
-        self.applied.set_end(end.offset);
-        self.follower.publish();
+        self.publish(end.offset);
         Ok(())
+    }
+
+    /// Heartbeats name an offset only when the image has it. A starting broker that is told that it has caught up takes every log
+    /// that the image lacks for a stray.
+    fn publish(&mut self, end: i64) {
+        self.follower.publish();
+        self.applied.set_end(end);
     }
 
     fn pieces(&mut self, end: Position, epoch: i32) -> Result<(), FetchError> {
