@@ -32,14 +32,18 @@ pub(super) struct History {
     values: BTreeSet<String>,
 }
 
+/// The whole batches at the start of some bytes. A fetch may end within the next one.
+pub(super) fn batches(mut bytes: &[u8]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
+    std::iter::from_fn(move || {
+        let header = BatchHeader::read(bytes).ok()?;
+        Some((header, bytes.split_off(..header.total_bytes())?))
+    })
+}
+
 /// The records of whole batches with their offsets. `None` if a checksum is wrong.
-pub(super) fn decode(mut bytes: &[u8]) -> Option<Vec<(i64, Record)>> {
+pub(super) fn decode(bytes: &[u8]) -> Option<Vec<(i64, Record)>> {
     let mut all = Vec::new();
-    while let Some(header) =
-        BatchHeader::read(bytes).ok().filter(|it| it.total_bytes() <= bytes.len())
-    {
-        let (batch, rest) = bytes.split_at(header.total_bytes());
-        bytes = rest;
+    for (header, batch) in batches(bytes) {
         let decoded = Batch::check(batch).ok()?.decode().ok()?;
         for record in decoded.records() {
             let record = record.ok()?;
@@ -67,18 +71,11 @@ fn read(log: &Partition, mut from: i64, to: i64) -> Option<Vec<(i64, Record)>> {
         FetchOptions { max_bytes: 1 << 20, isolation: Isolation::LogEnd, verify: Verify::Headers };
     let (mut all, first) = (Vec::new(), from);
     while from < to {
-        let lease = log.fetch(Offset(from), &options).ok()?;
-        let mut bytes = vec![0; lease.bytes() as usize];
-        lease.copy(0, &mut bytes).ok()?;
+        let bytes = log.fetch(Offset(from), &options).ok()?.to_vec().ok()?;
         all.extend(decode(&bytes)?.into_iter().filter(|(offset, _)| (first..to).contains(offset)));
-        let (mut rest, before) = (&bytes[..], from);
-        while let Some(header) =
-            BatchHeader::read(rest).ok().filter(|it| it.total_bytes() <= rest.len())
-        {
-            (from, rest) = (header.next_offset(), &rest[header.total_bytes()..]);
-        }
-        if from == before {
-            break;
+        match batches(&bytes).last().map(|(header, _)| header.next_offset()) {
+            Some(next) if next != from => from = next,
+            _ => break,
         }
     }
     Some(all)

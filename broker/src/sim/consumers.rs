@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::checker::{Record, decode};
+use super::checker::{Record, batches, decode};
 use super::clients::{Client, EXPIRING, OF_GROUP, PLAIN, Phase, any_broker, backoff, think};
 use super::producers::Outcome;
 use super::{text, world};
@@ -83,7 +83,7 @@ fn read(
     epoch: i32,
     data: &PartitionData,
 ) -> Result<i64, String> {
-    let (world, mut bytes) = (world(), data.records.as_deref().unwrap_or_default());
+    let (world, bytes) = (world(), data.records.as_deref().unwrap_or_default());
     let mut aborted = data.aborted_transactions.clone().unwrap_or_default();
     let mut aborting = BTreeSet::new();
     for (offset, record) in decode(bytes).ok_or("a checksum is wrong")? {
@@ -117,12 +117,7 @@ fn read(
         position = offset + 1;
     }
     // Compaction leaves batches whose last records are gone.
-    while let Some(header) =
-        loglane::format::BatchHeader::read(bytes).ok().filter(|it| it.total_bytes() <= bytes.len())
-    {
-        (position, bytes) = (position.max(header.next_offset()), &bytes[header.total_bytes()..]);
-    }
-    Ok(position)
+    Ok(batches(bytes).map(|(header, _)| header.next_offset()).fold(position, i64::max))
 }
 
 /// The application gets a record of a transaction.

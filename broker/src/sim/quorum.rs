@@ -7,6 +7,7 @@ use super::election::{Change, MIN_ISR, NO_LEADER, PartitionState};
 use super::network::CONTROLLERS;
 use super::scheduler::{Key, notify};
 use super::{text, world};
+use crate::controller::resources;
 use bytes::{Bytes, BytesMut};
 use loglane::Uuid;
 use loglane::format::{BatchBuilder, Codec, stamp};
@@ -30,10 +31,7 @@ const FEATURES: [(&str, i16); 5] = [
     ("share.version", 1),
     ("transaction.version", 2),
 ];
-/// Kafka's numbers of what has settings.
-const OF_TOPIC: i8 = 2;
-const OF_BROKER: i8 = 4;
-const OF_GROUP: i8 = 32;
+
 /// The directory of a replica whose broker has not registered (`DirectoryId.UNASSIGNED`).
 const UNASSIGNED: Uuid = Uuid::from_u128(1);
 
@@ -77,8 +75,8 @@ impl Quorum {
         for (name, feature_level) in FEATURES {
             quorum.add(FeatureLevelRecord { name: text(name), feature_level });
         }
-        quorum.set(OF_BROKER, "", "min.insync.replicas", &MIN_ISR.to_string());
-        quorum.set(OF_GROUP, super::shares::GROUP, "share.auto.offset.reset", "earliest");
+        quorum.set(resources::BROKER, "", "min.insync.replicas", &MIN_ISR.to_string());
+        quorum.set(resources::GROUP, super::shares::GROUP, "share.auto.offset.reset", "earliest");
         quorum
     }
 
@@ -149,7 +147,7 @@ impl Quorum {
         }
         let topic_id = world().random_id();
         self.add(TopicRecord { name: text(name).into(), topic_id });
-        settings.iter().for_each(|(key, value)| self.set(OF_TOPIC, name, key, value));
+        settings.iter().for_each(|(key, value)| self.set(resources::TOPIC, name, key, value));
         for index in 0..count {
             replicas.rotate_left(world().index(3));
             let isr = replicas.iter().copied().filter(|id| self.is_active(*id)).collect();
