@@ -81,11 +81,25 @@ fn led_by(address: &Address) -> Arc<Controllers> {
 }
 
 /// Notes what it is told.
-struct Notes(Sender<String>);
+struct Notes {
+    lines: Sender<String>,
+    applied: Applied,
+    /// The offset behind the last record that it has got.
+    end_offset: i64,
+}
+
+fn metadata_fetcher(
+    controllers: &Arc<Controllers>,
+    lines: Sender<String>,
+) -> MetadataFetcher<Notes> {
+    let applied = Applied::new();
+    let notes = Notes { lines, applied: applied.clone(), end_offset: 0 };
+    MetadataFetcher::new(&node(), controllers, notes, &applied)
+}
 
 impl Notes {
     fn say(&self, what: String) {
-        let _ = self.0.send(what);
+        let _ = self.lines.send(what);
     }
 }
 
@@ -99,6 +113,7 @@ impl MetadataListener for Notes {
     }
 
     fn end_snapshot(&mut self, end_offset: i64, epoch: i32) -> Result<(), Fault> {
+        self.end_offset = end_offset;
         self.say(format!("end {end_offset} {epoch}"));
         Ok(())
     }
@@ -106,6 +121,7 @@ impl MetadataListener for Notes {
     fn records(&mut self, values: &[Bytes], end_offset: i64, _: i32) -> Result<(), Fault> {
         let values: Vec<&str> =
             values.iter().map(|value| std::str::from_utf8(value).unwrap()).collect();
+        self.end_offset = end_offset;
         self.say(format!("{} {end_offset}", values.join("")));
         Ok(())
     }
@@ -115,7 +131,11 @@ impl MetadataListener for Notes {
     }
 
     fn publish(&mut self) {
-        self.say("publish".to_owned());
+        let is_late = self.applied.offset() >= self.end_offset - 1;
+        self.say(
+            if is_late { "publish, after heartbeats could name the offset" } else { "publish" }
+                .to_owned(),
+        );
     }
 }
 
@@ -197,7 +217,7 @@ fn follow(answers: Vec<FetchResponse>) -> (Receiver<String>, Arc<Controllers>) {
     let other = controller(move |(_, version, _)| written(&names(7, 5, &leader), version));
     let controllers =
         Arc::new(Controllers::new(vec![other], ClientSecurity::default(), &Shutdown::default()));
-    let log = MetadataFetcher::new(&node(), &controllers, Notes(notes.clone()), &Applied::new());
+    let log = metadata_fetcher(&controllers, notes.clone());
     std::thread::spawn(move || {
         if let Err(Fault(why)) = log.run() {
             let _ = notes.send(why);
@@ -344,7 +364,7 @@ fn the_search_for_the_active_controller_does_not_wait_for_silent_ones() {
     let controllers =
         Arc::new(Controllers::new(known, ClientSecurity::default(), &Shutdown::default()));
     controllers.learn(Leader { id: 100, epoch: 1, address: old_address });
-    let log = MetadataFetcher::new(&node(), &controllers, Notes(channel().0), &Applied::new());
+    let log = metadata_fetcher(&controllers, channel().0);
     let thread = std::thread::spawn(|| log.run());
     fetches.recv_timeout(LONG).unwrap();
     controllers.end.set();
@@ -362,7 +382,7 @@ fn controllers_of_another_cluster_end_the_broker() {
     });
     let controllers =
         Arc::new(Controllers::new(vec![foreign], ClientSecurity::default(), &Shutdown::default()));
-    let log = MetadataFetcher::new(&node(), &controllers, Notes(channel().0), &Applied::new());
+    let log = metadata_fetcher(&controllers, channel().0);
     assert!(log.run().unwrap_err().0.contains("not those of the cluster c"));
 }
 
