@@ -208,6 +208,7 @@ impl Host for SimHost {
         mut listeners: Vec<((), Arc<Endpoint>)>,
     ) -> io::Result<Run> {
         let ((), endpoint) = listeners.remove(0);
+        world().process().loops.replace(Some(Arc::clone(&shared.loops)));
         let (outbox, shared) = (Arc::clone(outbox), Arc::clone(shared));
         Ok(Box::new(move || event_loop(&outbox, &shared, &endpoint)))
     }

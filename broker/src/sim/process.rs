@@ -4,6 +4,7 @@
 
 use super::network::{PORT, SimSocket};
 use super::{World, world};
+use crate::net::Loops;
 use crate::runtime::{Files, JoinHandle, Runtime, Scheduler, Socket};
 use loglane::Uuid;
 use loglane::io::{Clock, Disk, OpenMode};
@@ -29,6 +30,8 @@ pub(super) struct Process {
     pub(super) backlog: RefCell<Vec<usize>>,
     /// The task that ran last was its event loop.
     pub(super) was_in_loop: Cell<bool>,
+    /// The event loops of its server.
+    pub(super) loops: RefCell<Option<Arc<Loops>>>,
 }
 
 pub(super) struct Storage {
@@ -46,8 +49,18 @@ impl Process {
             disk: machine.disk(),
             clock: machine.clock(),
         });
-        let (is_dead, paused_until, backlog, was_in_loop) = Default::default();
-        Rc::new(Process { world, id, node, storage, is_dead, paused_until, backlog, was_in_loop })
+        let (is_dead, paused_until, backlog, was_in_loop, loops) = Default::default();
+        Rc::new(Process {
+            world,
+            id,
+            node,
+            storage,
+            is_dead,
+            paused_until,
+            backlog,
+            was_in_loop,
+            loops,
+        })
     }
 
     pub(super) fn is_dead(&self) -> bool {
@@ -62,6 +75,8 @@ impl Process {
     pub(super) fn kill(&self) {
         self.is_dead.set(true);
         self.paused_until.take();
+        // A server that still counts as running would begin a controlled shutdown, and wait a minute for the controller.
+        self.loops.take().inspect(|loops| loops.end());
         self.world.wake_all(self.id);
     }
 
