@@ -56,7 +56,6 @@ mod controller;
 mod coordinator;
 mod endpoint;
 mod error;
-mod fields;
 mod file;
 mod gather;
 mod groups;

@@ -22,6 +22,7 @@
 //! Nothing that a peer claims is believed before its bytes are there: `reader.rs` has the rules.
 
 mod error;
+mod gaps;
 #[allow(missing_docs, reason = "Kafka's protocol guide describes each message and field")]
 pub mod messages;
 mod names;
@@ -36,6 +37,7 @@ mod values;
 mod writer;
 
 pub use error::{Error, ResponseError};
+pub use gaps::{Gaps, WithRecords};
 #[cfg(any(test, feature = "samples"))]
 pub use samples::Choose;
 pub use table::{Message, Request, VersionRange};

@@ -238,9 +238,7 @@ impl Nullable for Bytes {
     }
 
     fn write_nullable(value: Option<&Bytes>, to: &mut Writer<'_>) -> Result<(), Error> {
-        to.length(value.map(Bytes::len))?;
-        to.put(value.map_or(&[], |bytes| bytes));
-        Ok(())
+        to.bytes(value.map(|bytes| &**bytes))
     }
 }
 

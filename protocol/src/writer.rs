@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 use crate::error::{Error, Fault};
+use crate::gaps::Gaps;
 use crate::table::Field;
 use crate::values::{List, Value};
 use bytes::{BufMut, BytesMut};
@@ -14,11 +15,13 @@ pub(crate) struct Writer<'a> {
     may_be_null: bool,
     /// Whether the field at hand is tagged.
     pub(crate) is_tagged: bool,
+    /// Supplies all fields of bytes, if it is there.
+    pub(crate) gaps: Option<&'a mut dyn Gaps>,
 }
 
 impl<'a> Writer<'a> {
     pub(crate) fn new(bytes: &'a mut BytesMut, version: i16, is_flexible: bool) -> Writer<'a> {
-        Writer { bytes, version, is_flexible, may_be_null: false, is_tagged: false }
+        Writer { bytes, version, is_flexible, may_be_null: false, is_tagged: false, gaps: None }
     }
 
     /// Writes the fields of a structure that this version has. Without one of the others a peer would understand something
@@ -95,6 +98,16 @@ impl<'a> Writer<'a> {
         match self.is_flexible {
             true => self.varint(length.map_or(0, |length| length.unsigned_abs() as usize + 1))?,
             false => self.bytes.put_i32(length.unwrap_or(-1)),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn bytes(&mut self, value: Option<&[u8]>) -> Result<(), Error> {
+        let length = self.gaps.as_mut().map(|gaps| gaps.next_length());
+        self.length(length.or(value.map(<[u8]>::len)))?;
+        match &mut self.gaps {
+            Some(gaps) => gaps.fill(self.bytes),
+            None => self.put(value.unwrap_or_default()),
         }
         Ok(())
     }

@@ -232,9 +232,16 @@ impl StoredMember {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
-    use crate::fields::from_hex as bytes;
+
+    /// Reads hexadecimal digits.
+    pub(crate) fn bytes(digits: &str) -> Vec<u8> {
+        let pairs = digits.as_bytes().chunks(2);
+        pairs
+            .map(|two| u8::from_str_radix(std::str::from_utf8(two).unwrap(), 16).unwrap())
+            .collect()
+    }
 
     /// What Kafka 4.3.1 has written for a console consumer.
     const GROUP_KEY: &str = "00020007636c6173736963";

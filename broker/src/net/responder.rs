@@ -5,8 +5,9 @@
 use super::outbox::Mail;
 use super::request_memory::Share;
 use super::{Outbox, Response};
-use loglane_protocol::Message;
+use loglane::Lease;
 use loglane_protocol::messages::ApiKey;
+use loglane_protocol::{Message, WithRecords};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -76,7 +77,7 @@ impl Responder {
     /// Sends a message in a version of its own.
     pub(crate) fn send_in<R: Message + 'static>(self, message: &R, version: i16) {
         if let Some(response) = self.encoded(message, version) {
-            self.send_response(response);
+            self.end(Some(response));
         }
     }
 
@@ -84,13 +85,13 @@ impl Responder {
     pub(crate) fn send_last<R: Message + 'static>(self, message: &R) {
         if let Some(mut response) = self.encoded(message, self.version) {
             response.is_last = true;
-            self.send_response(response);
+            self.end(Some(response));
         }
     }
 
     /// Sends bytes without a header. Clients that log in by version 0 of SaslHandshake expect this.
     pub(crate) fn send_bare(self, message: &[u8]) {
-        self.send_response(Response::bare(message));
+        self.end(Some(Response::bare(message)));
     }
 
     /// The encoded message. After `None` the answer is dropped, which ends the connection.
@@ -104,13 +105,14 @@ impl Responder {
         encoded.ok().map(|()| response)
     }
 
-    /// An empty response to this request, which the caller fills.
-    pub(crate) fn start(&self, header_version: i16) -> Response {
-        Response::new(self.correlation_id, header_version)
-    }
-
-    pub(crate) fn send_response(self, response: Response) {
-        self.end(Some(response));
+    /// Sends a fetch response. `leases` has the records of each of its partitions.
+    pub(crate) fn send_fetched<R: WithRecords>(self, message: &R, leases: Vec<Option<Lease>>) {
+        let (api, version) = (self.api, self.version);
+        let mut response = Response::new(self.correlation_id, R::header_version(version));
+        match response.put_fetched(message, version, leases) {
+            Ok(()) => self.end(Some(response)),
+            Err(error) => tracing::error!(error, api, version, "cannot encode a response"),
+        }
     }
 
     /// The client expects no response.

@@ -7,8 +7,10 @@ use super::response_memory::ResponseReservation;
 use super::stream::{Stream, Tls};
 use bytes::{BufMut, BytesMut};
 use loglane::Lease;
+use loglane_protocol::{Gaps, WithRecords};
 use rustix::io::Errno;
 use rustix::net::{SendFlags, send};
+use std::error::Error;
 use std::io;
 use std::net::TcpStream;
 
@@ -37,6 +39,33 @@ pub(crate) struct Response {
     pub(super) load: Option<ResponseReservation>,
 }
 
+/// The records of a response that is being encoded.
+struct Leases<'a> {
+    left: std::vec::IntoIter<Option<Lease>>,
+    /// Those that are not copied.
+    sent: &'a mut Vec<(usize, Lease)>,
+    copied: loglane::Result<()>,
+}
+
+impl Gaps for Leases<'_> {
+    fn next_length(&mut self) -> usize {
+        let next = self.left.as_slice().first().and_then(Option::as_ref);
+        usize::try_from(next.map_or(0, Lease::bytes)).unwrap_or(usize::MAX)
+    }
+
+    fn fill(&mut self, bytes: &mut BytesMut) {
+        let (at, length) = (bytes.len(), self.next_length());
+        let Some(lease) = self.left.next().flatten().filter(|_| length > 0) else { return };
+        if lease.bytes() > COPIED_BYTES || at > COPIED_BYTES_MAX {
+            return self.sent.push((at, lease));
+        }
+        bytes.resize(at + length, 0);
+        if let Err(error) = lease.copy(0, bytes.get_mut(at..).unwrap_or_default()) {
+            self.copied = Err(error);
+        }
+    }
+}
+
 impl Response {
     pub(super) fn new(correlation_id: i32, header_version: i16) -> Response {
         let mut bytes = BytesMut::with_capacity(256);
@@ -62,21 +91,20 @@ impl Response {
     }
 
     /// Where the message is to be written.
-    pub(crate) fn bytes(&mut self) -> &mut BytesMut {
+    pub(super) fn bytes(&mut self) -> &mut BytesMut {
         &mut self.bytes
     }
 
-    /// Adds records as they are stored.
-    pub(crate) fn put_records(&mut self, lease: Lease) -> loglane::Result<()> {
-        let length = lease.bytes();
-        if length > COPIED_BYTES || self.bytes.len() > COPIED_BYTES_MAX {
-            self.leases.push((self.bytes.len(), lease));
-        } else if length > 0 {
-            let at = self.bytes.len();
-            self.bytes.resize(at + usize::try_from(length).unwrap_or_default(), 0);
-            lease.copy(0, self.bytes.get_mut(at..).unwrap_or_default())?;
-        }
-        Ok(())
+    /// Writes a fetch response. `leases` has the records of each of its partitions.
+    pub(super) fn put_fetched(
+        &mut self,
+        message: &impl WithRecords,
+        version: i16,
+        leases: Vec<Option<Lease>>,
+    ) -> Result<(), Box<dyn Error>> {
+        let mut gaps = Leases { left: leases.into_iter(), sent: &mut self.leases, copied: Ok(()) };
+        message.encode_with_gaps(&mut self.bytes, version, &mut gaps)?;
+        Ok(gaps.copied?)
     }
 
     /// The length of the response, with its size field.

@@ -3,7 +3,6 @@
 #![forbid(unsafe_code)]
 
 mod closed;
-mod response;
 mod session;
 mod source;
 
@@ -13,13 +12,14 @@ use crate::cluster::Replica;
 use crate::error::code_of;
 use crate::net::Responder;
 use crate::security::{Direction, Operation};
-use bytes::Bytes;
 use loglane::{FetchOptions, Isolation, Lease, Offset, Partition, Uuid};
 use loglane_protocol::ResponseError as Code;
+use loglane_protocol::StrBytes;
 use loglane_protocol::messages::fetch_request::FetchPartition;
-use loglane_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
-use loglane_protocol::messages::{ApiKey, BrokerId, FetchRequest, FetchResponse, TopicName};
-use loglane_protocol::{Message, StrBytes};
+use loglane_protocol::messages::fetch_response::{
+    AbortedTransaction, FetchableTopicResponse, PartitionData,
+};
+use loglane_protocol::messages::{ApiKey, FetchRequest, FetchResponse, TopicName};
 pub(crate) use session::Sessions;
 use session::{Lookup, Session};
 use source::{Reader, Source};
@@ -252,7 +252,7 @@ impl Fetch {
     }
 
     fn send(mut self, found: Vec<PartitionResult>) {
-        let (version, goes_on) = (self.answer.version(), self.session.goes_on());
+        let goes_on = self.session.goes_on();
         let last = found.iter().rposition(|found| found.bytes() > 0);
         let bytes = found.iter().map(PartitionResult::bytes).sum();
         let (broker, client, id) = (&self.broker, &self.client, &self.client_id);
@@ -260,27 +260,34 @@ impl Fetch {
             true => 0,
             false => charge(broker, client, id, Direction::Consume, bytes, &self.answer),
         };
-        let mut told = Vec::with_capacity(found.len());
+        let (mut topics, mut leases) = (Vec::<FetchableTopicResponse>::new(), Vec::new());
         for (wanted, found) in self.session.wanted.iter_mut().zip(found) {
             let now = (found.data.high_watermark, found.data.log_start_offset);
             let is_new = found.bytes() > 0 || found.is_urgent() || now != wanted.told;
             wanted.told = now;
-            if is_new || !goes_on {
-                told.push((&*wanted, found));
+            if goes_on && !is_new {
+                continue;
+            }
+            leases.push(found.lease);
+            match topics.last_mut().filter(|last| wanted.is_of(&last.topic, last.topic_id)) {
+                Some(last) => last.partitions.push(found.data),
+                None => {
+                    let (topic, topic_id) = (wanted.topic.clone(), wanted.topic_id);
+                    topics.push(FetchableTopicResponse {
+                        topic,
+                        topic_id,
+                        partitions: vec![found.data],
+                    });
+                }
             }
         }
-        let codes = told.iter().map(|(_, found)| found.data.error_code);
+        let codes = topics.iter().flat_map(|topic| &topic.partitions).map(|data| data.error_code);
         self.answer.outbox().traffic.errors(ApiKey::Fetch as i16, codes);
-        let mut response = self.answer.start(FetchResponse::header_version(version));
-        match response::write(&mut response, version, throttle_ms, self.session.id, told) {
-            Ok(()) => {
-                self.session.first = last.map_or(self.session.first, |last| last + 1);
-                self.client.sessions.fetches.give_back(self.session);
-                self.answer.send_response(response);
-            }
-            // The answer is dropped, which ends the connection.
-            Err(error) => tracing::error!(error, version, "cannot write a fetch response"),
-        }
+        let response = FetchResponse::default().with_throttle_time_ms(throttle_ms);
+        let response = response.with_session_id(self.session.id).with_responses(topics);
+        self.session.first = last.map_or(self.session.first, |last| last + 1);
+        self.client.sessions.fetches.give_back(self.session);
+        self.answer.send_fetched(&response, leases);
     }
 }
 
@@ -337,10 +344,7 @@ impl CachedPartition {
     }
 
     fn data(&self) -> PartitionData {
-        PartitionData::default()
-            .with_partition_index(self.number)
-            .with_preferred_read_replica(BrokerId(-1))
-            .with_records(Some(Bytes::new()))
+        PartitionData::default().with_partition_index(self.number)
     }
 
     fn failed(&self, code: Code) -> PartitionResult {

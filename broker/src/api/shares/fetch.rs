@@ -10,19 +10,18 @@ use super::verdicts::{FIRST, LAST, Place, Sender, verdicts_of};
 use super::{invalid, refused};
 use crate::api::{Client, Request, Unreadable, charge};
 use crate::broker::Broker;
-use crate::fields::put_varint;
-use crate::net::{Responder, Response};
+use crate::net::Responder;
 use crate::runtime;
 use crate::security::Direction;
 use crate::shares::{AcquireLimits, Acquired, Availability, SharePartition, Waiter};
 use crate::sync::Mutex;
-use bytes::{BufMut, BytesMut};
 use loglane::{Lease, Offset, Partition, Uuid};
 use loglane_protocol::ResponseError as Code;
-use loglane_protocol::messages::share_acknowledge_response::{LeaderIdAndEpoch, NodeEndpoint};
-use loglane_protocol::messages::share_fetch_response::AcquiredRecords;
+use loglane_protocol::StrBytes;
+use loglane_protocol::messages::share_fetch_response::{
+    AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchableTopicResponse,
+};
 use loglane_protocol::messages::{ApiKey, ShareFetchRequest, ShareFetchResponse};
-use loglane_protocol::{Message as _, StrBytes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -291,18 +290,30 @@ impl Fetch {
             ApiKey::ShareFetch as i16,
             self.all().flat_map(|found| [found.code, found.code_of_verdicts]),
         );
-        let mut response =
-            self.answer.start(ShareFetchResponse::header_version(self.answer.version()));
         let image = self.sender.broker.image();
-        let mut leaders = Leaders::new(&image);
-        match write(&mut response, throttle_ms, self.sender.lock_ms(), self.found, &mut leaders) {
-            Ok(()) => {
-                write_end(response.bytes(), &leaders.endpoints(&self.client.endpoint.name));
-                self.answer.send_response(response);
-            }
-            // The answer is dropped, which ends the connection and releases the records.
-            Err(error) => tracing::error!(%error, "cannot write the response to a share fetch"),
-        }
+        let (mut leaders, mut leases) = (Leaders::new(&image), Vec::new());
+        let topics = self.found.into_iter().map(|(topic_id, partitions)| {
+            let partitions = partitions.into_iter().map(|(number, found)| {
+                leases.push(found.lease);
+                let codes = [found.code, found.code_of_verdicts];
+                let (leader_id, leader_epoch) = leaders.of((topic_id, number), &codes);
+                PartitionData::default()
+                    .with_partition_index(number)
+                    .with_error_code(found.code)
+                    .with_acknowledge_error_code(found.code_of_verdicts)
+                    .with_current_leader(LeaderIdAndEpoch { leader_id, leader_epoch })
+                    .with_acquired_records(found.locked)
+            });
+            ShareFetchableTopicResponse { topic_id, partitions: partitions.collect() }
+        });
+        let response = ShareFetchResponse::default()
+            .with_throttle_time_ms(throttle_ms)
+            .with_acquisition_lock_timeout_ms(self.sender.lock_ms())
+            .with_responses(topics.collect());
+        let nodes = leaders.endpoints(&self.client.endpoint.name);
+        let nodes =
+            nodes.map(|(node_id, host, port, rack)| NodeEndpoint { node_id, host, port, rack });
+        self.answer.send_fetched(&response.with_node_endpoints(nodes.collect()), leases);
     }
 }
 
@@ -311,82 +322,4 @@ impl Waiter for Mutex<Option<Fetch>> {
         let fetch = self.lock().take();
         fetch.map(Fetch::look_soon).is_some()
     }
-}
-
-/// The same byte stands for a missing message and for no tagged fields.
-const NONE: u8 = 0;
-
-/// Writes the response around the records: the encoder of the messages would want them in memory. Both versions have the same fields.
-fn write(
-    response: &mut Response,
-    throttle_ms: i32,
-    lock_ms: i32,
-    found: BTreeMap<Uuid, BTreeMap<i32, Found>>,
-    leaders: &mut Leaders<'_>,
-) -> loglane::Result<()> {
-    let bytes = response.bytes();
-    bytes.put_i32(throttle_ms);
-    bytes.put_i16(0); // no error
-    bytes.put_u8(NONE);
-    bytes.put_i32(lock_ms);
-    put_varint(bytes, found.len() + 1);
-    for (topic, partitions) in found {
-        response.bytes().put_slice(topic.as_bytes());
-        put_varint(response.bytes(), partitions.len() + 1);
-        for (number, found) in partitions {
-            let leader = leaders.of((topic, number), &[found.code, found.code_of_verdicts]);
-            write_partition(response, number, found, &leader)?;
-        }
-        response.bytes().put_u8(NONE);
-    }
-    Ok(())
-}
-
-/// Writes the addresses of other leaders, which end the response.
-fn write_end(bytes: &mut BytesMut, endpoints: &[NodeEndpoint]) {
-    let put_text = |bytes: &mut BytesMut, text: Option<&StrBytes>| {
-        put_varint(bytes, text.map_or(0, |text| text.len() + 1));
-        bytes.put_slice(text.map_or(&[], |text| text.as_bytes()));
-    };
-    put_varint(bytes, endpoints.len() + 1);
-    for endpoint in endpoints {
-        bytes.put_i32(endpoint.node_id.0);
-        put_text(bytes, Some(&endpoint.host));
-        bytes.put_i32(endpoint.port);
-        put_text(bytes, endpoint.rack.as_ref());
-        bytes.put_u8(NONE);
-    }
-    bytes.put_u8(NONE);
-}
-
-fn write_partition(
-    response: &mut Response,
-    number: i32,
-    found: Found,
-    leader: &LeaderIdAndEpoch,
-) -> loglane::Result<()> {
-    let bytes = response.bytes();
-    bytes.put_i32(number);
-    for code in [found.code, found.code_of_verdicts] {
-        bytes.put_i16(code);
-        bytes.put_u8(NONE);
-    }
-    bytes.put_i32(leader.leader_id);
-    bytes.put_i32(leader.leader_epoch);
-    bytes.put_u8(NONE);
-    put_varint(
-        bytes,
-        usize::try_from(found.lease.as_ref().map_or(0, Lease::bytes)).unwrap_or_default() + 1,
-    );
-    found.lease.map_or(Ok(()), |lease| response.put_records(lease))?;
-    let bytes = response.bytes();
-    put_varint(bytes, found.locked.len() + 1);
-    for locked in found.locked {
-        bytes.put_i64(locked.first_offset);
-        bytes.put_i64(locked.last_offset);
-        bytes.put_i16(locked.delivery_count);
-        bytes.put_u8(NONE);
-    }
-    bytes.put_u8(NONE);
-    Ok(())
 }

@@ -16,7 +16,7 @@ use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::share_acknowledge_response::{
-    PartitionData, ShareAcknowledgeTopicResponse,
+    LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
 };
 use loglane_protocol::messages::{GroupId, ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use std::sync::Arc;
@@ -151,8 +151,14 @@ pub(super) fn handle(
                 let image = context.image();
                 let mut leaders = Leaders::new(&image);
                 let response = response.with_responses(topics(&codes, &mut leaders));
-                answer
-                    .send(&response.with_node_endpoints(leaders.endpoints(&client.endpoint.name)));
+                let nodes = leaders.endpoints(&client.endpoint.name);
+                let nodes = nodes.map(|(node_id, host, port, rack)| NodeEndpoint {
+                    node_id,
+                    host,
+                    port,
+                    rack,
+                });
+                answer.send(&response.with_node_endpoints(nodes.collect()));
             });
         }
         Err(refusal) => answer.send(&refused!(response, refusal)),
@@ -162,7 +168,8 @@ pub(super) fn handle(
 
 fn topics(codes: &[(Place, i16)], leaders: &mut Leaders<'_>) -> Vec<ShareAcknowledgeTopicResponse> {
     let mut partition = |&(place, error_code): &(Place, i16)| {
-        let current_leader = leaders.of(place, &[error_code]);
+        let (leader_id, leader_epoch) = leaders.of(place, &[error_code]);
+        let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
         PartitionData { partition_index: place.1, error_code, error_message: None, current_leader }
     };
     let topics = codes.chunk_by(|(a, _), (b, _)| a.0 == b.0).filter_map(|all| {

@@ -262,7 +262,7 @@ fn from_held(held: &AssignmentEpochs) -> Vec<TopicPartitions> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fields::from_hex as bytes;
+    use crate::groups::records::tests::bytes;
 
     /// What the classes of Kafka 4.3.1 write, and what it stands for.
     const GROUP: &str = "000000000007010008fffffffffffffffe";

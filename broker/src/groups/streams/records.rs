@@ -165,7 +165,7 @@ pub(super) fn from_current(
 mod tests {
     use super::super::super::records::Key;
     use super::*;
-    use crate::fields::from_hex as bytes;
+    use crate::groups::records::tests::bytes;
     use loglane_protocol::Message;
     use loglane_protocol::messages::{
         StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
