@@ -1,53 +1,50 @@
-//! Collects several results for one response, such as those of several partitions.
+//! Collects several results for one response, such as those of several partitions (Kafka: `FutureUtils.combineFutures`).
 
 #![forbid(unsafe_code)]
 
 use crate::sync::Mutex;
 use std::sync::Arc;
 
-type Done<T> = Box<dyn FnOnce(Vec<T>) + Send>;
-
-/// Waits for a number of results. Each of them has its place in the answer.
-pub(crate) struct Gather<T> {
-    state: Mutex<GatherState<T>>,
+/// Takes the result for one item.
+pub(crate) struct Slot<T> {
+    all: Arc<Mutex<Gathering<T>>>,
+    index: usize,
 }
 
-struct GatherState<T> {
+struct Gathering<T> {
     results: Vec<Option<T>>,
     left: usize,
-    done: Option<Done<T>>,
+    done: Option<Box<dyn FnOnce(Vec<T>) + Send>>,
 }
 
-impl<T: Send + 'static> Gather<T> {
-    /// Calls `done` with the results in the order of their places. If `count` is 0, it does so at once.
-    pub(crate) fn new(count: usize, done: impl FnOnce(Vec<T>) + Send + 'static) -> Arc<Gather<T>> {
-        let results = std::iter::repeat_with(|| None).take(count).collect();
-        let state = GatherState { results, left: count, done: Some(Box::new(done)) };
-        let gather = Arc::new(Gather { state: Mutex::new(state) });
-        gather.finish_if_all();
-        gather
+/// Pairs each item with a slot. When all slots are set, `done` gets the results in the order of the items: at once if there are none.
+pub(crate) fn gather<I, T>(
+    items: impl IntoIterator<Item = I>,
+    done: impl FnOnce(Vec<T>) + Send + 'static,
+) -> Vec<(I, Slot<T>)> {
+    let items = Vec::from_iter(items);
+    if items.is_empty() {
+        done(Vec::new());
+        return Vec::new();
     }
+    let (results, left) = (items.iter().map(|_| None).collect(), items.len());
+    let all = Arc::new(Mutex::new(Gathering { results, left, done: Some(Box::new(done)) }));
+    items.into_iter().zip((0..).map(|index| Slot { all: Arc::clone(&all), index })).collect()
+}
 
-    pub(crate) fn set(&self, place: usize, result: T) {
-        let mut state = self.state.lock();
-        if let Some(empty @ None) = state.results.get_mut(place) {
+impl<T> Slot<T> {
+    pub(crate) fn set(self, result: T) {
+        let mut all = self.all.lock();
+        if let Some(empty) = all.results.get_mut(self.index) {
             *empty = Some(result);
-            state.left -= 1;
         }
-        drop(state);
-        self.finish_if_all();
-    }
-
-    fn finish_if_all(&self) {
-        let mut state = self.state.lock();
-        if state.left > 0 {
-            return;
-        }
-        let results = std::mem::take(&mut state.results).into_iter().flatten().collect();
-        let done = state.done.take();
-        drop(state);
-        if let Some(done) = done {
-            done(results);
+        all.left -= 1;
+        if all.left == 0 {
+            let (results, done) = (std::mem::take(&mut all.results), all.done.take());
+            drop(all);
+            if let Some(done) = done {
+                done(results.into_iter().flatten().collect());
+            }
         }
     }
 }
@@ -58,16 +55,16 @@ mod tests {
     use std::sync::mpsc::channel;
 
     #[test]
-    fn results_come_in_the_order_of_their_places_when_the_last_is_there() {
+    fn results_come_in_the_order_of_their_items_when_the_last_is_there() {
         let (sender, done) = channel();
-        let gather = Gather::new(2, move |results| sender.send(results).unwrap());
-        gather.set(1, "b");
-        gather.set(1, "again");
-        assert!(done.try_recv().is_err());
-        gather.set(0, "a");
+        let mut slots = gather(["a", "b"], move |results| sender.send(results).unwrap());
+        while let Some((item, slot)) = slots.pop() {
+            assert!(done.try_recv().is_err());
+            slot.set(item);
+        }
         assert_eq!(done.try_recv().unwrap(), ["a", "b"]);
-        let (sender, done) = channel();
-        Gather::<i32>::new(0, move |results| sender.send(results).unwrap());
+        let (sender, done) = channel::<Vec<i32>>();
+        gather([0; 0], move |results| sender.send(results).unwrap());
         assert!(done.try_recv().unwrap().is_empty());
     }
 }

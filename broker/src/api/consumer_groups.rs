@@ -6,7 +6,7 @@ use super::protocols::Protocol;
 use super::{Api, Request, Unreadable, operations};
 use crate::broker::Broker;
 use crate::configs::Assignor;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::groups::{Matches, Refusal, Sender, matching};
 use crate::net::Responder;
 use crate::security::{Access, Operation};
@@ -154,34 +154,29 @@ fn knows_topics(
 fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let access = request.access(broker);
     let request: ConsumerGroupDescribeRequest = request.read_asking()?;
-    let described = Gather::new(request.group_ids.len(), |groups: Vec<DescribedGroup>| {
-        answer.send(&ConsumerGroupDescribeResponse::default().with_groups(groups));
-    });
+    let done = |all| answer.send(&ConsumerGroupDescribeResponse::default().with_groups(all));
     let is_asked = request.include_authorized_operations;
     let is_on = Protocol::Consumer.is_on(broker).then_some(()).ok_or(Code::UnsupportedVersion);
-    for (place, id) in request.group_ids.into_iter().enumerate() {
-        let (described, access) = (Arc::clone(&described), access.clone());
+    for (id, slot) in gather(request.group_ids, done) {
+        let access = access.clone();
         broker.groups.run(&id.clone(), move |shard| {
             let may_know = is_on.and(access.group(Operation::Describe, &id));
             let found = may_know.and(shard).map(|shard| shard.describe_consumers(&id));
             let found = found.and_then(|group| knows_topics(&access, group));
             let missing = DescribedGroup::default().with_group_id(id.clone());
-            described.set(
-                place,
-                match found {
-                    Ok(Some(group)) => {
-                        let operations = operations::of_group(&access, &id, is_asked);
-                        group.with_authorized_operations(operations)
-                    }
-                    Ok(None) => {
-                        let message = format!("Group {} not found.", id.as_str());
-                        missing
-                            .with_error_code(Code::GroupIdNotFound.code())
-                            .with_error_message(Some(StrBytes::from_string(message)))
-                    }
-                    Err(code) => missing.with_error_code(code.code()),
-                },
-            );
+            slot.set(match found {
+                Ok(Some(group)) => {
+                    let operations = operations::of_group(&access, &id, is_asked);
+                    group.with_authorized_operations(operations)
+                }
+                Ok(None) => {
+                    let message = format!("Group {} not found.", id.as_str());
+                    missing
+                        .with_error_code(Code::GroupIdNotFound.code())
+                        .with_error_message(Some(StrBytes::from_string(message)))
+                }
+                Err(code) => missing.with_error_code(code.code()),
+            });
         });
     }
     Ok(())

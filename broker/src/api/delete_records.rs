@@ -6,7 +6,7 @@
 use super::Api;
 use crate::broker::Broker;
 use crate::error::code_of;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::internal::is_internal;
 use crate::net::Responder;
 use crate::runtime;
@@ -49,16 +49,15 @@ fn delete(broker: &Broker, access: &Access, request: DeleteRecordsRequest, answe
         DeleteRecordsTopicResult::default().with_name(topic.name).with_partitions(partitions)
     });
     let mut response = DeleteRecordsResponse::default().with_topics(topics.collect());
-    let gather = Gather::new(deleted.len(), move |results: Vec<Result<(), Code>>| {
+    let done = move |results: Vec<Result<(), Code>>| {
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         for (partition, result) in partitions.zip(results) {
             partition.error_code = result.err().map_or(0, |code| code.code());
         }
         answer.send(&response);
-    });
-    for (place, result) in deleted.into_iter().enumerate() {
-        let gather = Arc::clone(&gather);
-        let then = move |result| gather.set(place, result);
+    };
+    for (result, slot) in gather(deleted, done) {
+        let then = move |result| slot.set(result);
         match result {
             Ok((start, replica)) => replica.when_deleted(start.0, until, Box::new(then)),
             Err(code) => then(Err(code)),

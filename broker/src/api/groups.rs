@@ -4,7 +4,7 @@
 
 use super::{Api, Request, Unreadable, operations};
 use crate::broker::Broker;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::groups::refuse_join;
 use crate::net::Responder;
 use crate::security::Operation;
@@ -163,11 +163,9 @@ fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result
     let access = request.access(broker);
     let request: DescribeGroupsRequest = request.read_asking()?;
     let (version, is_asked) = (answer.version(), request.include_authorized_operations);
-    let described = Gather::new(request.groups.len(), move |groups: Vec<DescribedGroup>| {
-        answer.send(&DescribeGroupsResponse::default().with_groups(groups));
-    });
-    for (place, id) in request.groups.into_iter().enumerate() {
-        let (described, access) = (Arc::clone(&described), access.clone());
+    let done = move |groups| answer.send(&DescribeGroupsResponse::default().with_groups(groups));
+    for (id, slot) in gather(request.groups, done) {
+        let access = access.clone();
         let may_know = access.group(Operation::Describe, &id);
         broker.groups.run(&id.clone(), move |shard| {
             let found = may_know.and(shard).map(|shard| shard.describe(&id));
@@ -176,7 +174,7 @@ fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result
             if group.error_code == 0 {
                 group.authorized_operations = operations::of_group(&access, &id, is_asked);
             }
-            described.set(place, group);
+            slot.set(group);
         });
     }
     Ok(())
@@ -246,18 +244,15 @@ fn delete(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(
     let mut ids = request.read::<DeleteGroupsRequest>()?.groups_names;
     ids.sort();
     ids.dedup();
-    let deleted = Gather::new(ids.len(), move |results: Vec<DeletableGroupResult>| {
-        answer.send(&DeleteGroupsResponse::default().with_results(results));
-    });
-    for (place, id) in ids.into_iter().enumerate() {
-        let deleted = Arc::clone(&deleted);
+    let done = move |results| answer.send(&DeleteGroupsResponse::default().with_results(results));
+    for (id, slot) in gather(ids, done) {
         let shares = Arc::clone(&broker.shares);
         let may_delete = access.group(Operation::Delete, &id);
         broker.groups.run(&id.clone(), move |shard| {
             let own = id.clone();
             let done = move |result| {
                 let result = DeletableGroupResult::default().with_error_code(number(result));
-                deleted.set(place, result.with_group_id(own));
+                slot.set(result.with_group_id(own));
             };
             match may_delete.and(shard) {
                 Ok(shard) => match shard.is_share_group(&id) {

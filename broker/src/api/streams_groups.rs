@@ -6,7 +6,7 @@ use super::protocols::Protocol;
 use super::{Api, Request, Unreadable, operations};
 use crate::broker::Broker;
 use crate::controller::Requester;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::groups::Refusal;
 use crate::internal::is_internal;
 use crate::net::Responder;
@@ -190,15 +190,13 @@ fn knows_topics(access: &Access, group: &DescribedGroup) -> Result<(), Code> {
 fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
     let (access, version) = (request.access(broker), request.version);
     let request: StreamsGroupDescribeRequest = request.read_asking()?;
-    let described = Gather::new(request.group_ids.len(), |groups: Vec<DescribedGroup>| {
-        answer.send(&StreamsGroupDescribeResponse::default().with_groups(groups));
-    });
+    let done = |all| answer.send(&StreamsGroupDescribeResponse::default().with_groups(all));
     let is_asked = request.include_authorized_operations;
     let is_on = Protocol::Streams.is_on(broker).then_some(()).ok_or(Code::UnsupportedVersion);
     // Kafka has descriptions of topologies by a plugin alone.
     let description = if request.include_topology_description { NOT_STORED } else { 0 };
-    for (place, id) in request.group_ids.into_iter().enumerate() {
-        let (described, access) = (Arc::clone(&described), access.clone());
+    for (id, slot) in gather(request.group_ids, done) {
+        let access = access.clone();
         broker.groups.run(&id.clone(), move |shard| {
             let may_know = is_on.and(access.group(Operation::Describe, &id));
             let found = may_know.and(shard).map(|shard| shard.describe_streams(&id));
@@ -207,29 +205,26 @@ fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result
                 let refused = missing.with_error_code(code.code());
                 refused.with_error_message(message.map(StrBytes::from_string))
             };
-            described.set(
-                place,
-                match found {
-                    Ok(Some(group)) => match knows_topics(&access, &group) {
-                        Ok(()) => {
-                            let operations = operations::of_group(&access, &id, is_asked);
-                            let group = group.with_authorized_operations(operations);
-                            match version {
-                                0 => group,
-                                _ => group.with_topology_description_status(description),
-                            }
+            slot.set(match found {
+                Ok(Some(group)) => match knows_topics(&access, &group) {
+                    Ok(()) => {
+                        let operations = operations::of_group(&access, &id, is_asked);
+                        let group = group.with_authorized_operations(operations);
+                        match version {
+                            0 => group,
+                            _ => group.with_topology_description_status(description),
                         }
-                        Err(code) => {
-                            refuse(code, Some("the group uses a topic that you may not see".into()))
-                        }
-                    },
-                    Ok(None) => {
-                        let message = format!("Group {} not found.", id.as_str());
-                        refuse(Code::GroupIdNotFound, Some(message))
                     }
-                    Err(code) => refuse(code, None),
+                    Err(code) => {
+                        refuse(code, Some("the group uses a topic that you may not see".into()))
+                    }
                 },
-            );
+                Ok(None) => {
+                    let message = format!("Group {} not found.", id.as_str());
+                    refuse(Code::GroupIdNotFound, Some(message))
+                }
+                Err(code) => refuse(code, None),
+            });
         });
     }
     Ok(())

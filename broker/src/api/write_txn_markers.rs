@@ -6,7 +6,7 @@ use super::Api;
 use super::Responder;
 use crate::broker::Broker;
 use crate::cluster::TxnMarkerRequest;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::security::{Access, Operation};
 use crate::transactions::{MarkerOrigin, write_marker};
 use loglane::{TransactionMarker, TransactionOutcome};
@@ -71,17 +71,12 @@ fn write_markers(
         (as_stored(marker, broker.now_ms()), partitions.collect())
     });
     let markers: Vec<_> = markers.collect();
-    let gather = Gather::new(markers.len(), move |results: Vec<Vec<Result<(), Code>>>| {
+    let done = move |results: Vec<Vec<Result<(), Code>>>| {
         let mut results = results.into_iter().flatten();
         answer.send(&respond(request, || results.next().unwrap_or(Err(Code::UnknownServerError))));
-    });
-    for (index, (marker, partitions)) in markers.into_iter().enumerate() {
-        let gather = Arc::clone(&gather);
-        let marking = TxnMarkerRequest {
-            marker,
-            partitions,
-            then: Box::new(move |all| gather.set(index, all)),
-        };
+    };
+    for ((marker, partitions), slot) in gather(markers, done) {
+        let marking = TxnMarkerRequest { marker, partitions, then: Box::new(|all| slot.set(all)) };
         write_marker(broker, &broker.groups, marking, MarkerOrigin::Request);
     }
 }

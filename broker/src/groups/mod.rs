@@ -45,7 +45,7 @@ use crate::context::Context;
 use crate::coordinator::{
     AppendError, CoordinatorPartition, InternalTopic, find_partition, load_all,
 };
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::internal::OFFSETS;
 use loglane::io::DateWatch;
 use loglane_protocol::ResponseError as Code;
@@ -100,13 +100,10 @@ impl Groups {
         done: impl FnOnce(Vec<T>) + Send + 'static,
     ) {
         let coordinators = self.coordinators();
-        let coordinators: Vec<_> = coordinators.iter().filter(|one| one.is_here()).collect();
-        let gather = Gather::new(coordinators.len(), |results: Vec<Option<T>>| {
-            done(results.into_iter().flatten().collect());
-        });
-        for (place, coordinator) in coordinators.iter().enumerate() {
-            let (gather, task, this) = (Arc::clone(&gather), task.clone(), Arc::clone(coordinator));
-            coordinator.run(move |shard| gather.set(place, this.is_here().then(|| task(shard))));
+        let done = |results: Vec<Option<T>>| done(results.into_iter().flatten().collect());
+        for (coordinator, slot) in gather(coordinators.iter().filter(|one| one.is_here()), done) {
+            let (task, this) = (task.clone(), Arc::clone(coordinator));
+            coordinator.run(move |shard| slot.set(this.is_here().then(|| task(shard))));
         }
     }
 

@@ -20,7 +20,7 @@ use crate::coordinator::{
     write_key, write_value,
 };
 use crate::error::code_of;
-use crate::gather::Gather;
+use crate::gather::gather;
 use bytes::Bytes;
 use loglane::Partition;
 use loglane_protocol::ResponseError as Code;
@@ -286,7 +286,7 @@ impl ShardContext<'_> {
             let before = entry.clone();
             (entry.snapshot(key, context.now_ms()), key.clone(), before)
         }));
-        let gather = Gather::new(changes.len(), move |stored: Vec<bool>| {
+        let prune = move |stored: Vec<bool>| {
             context.disk.run(move || {
                 if !stored.contains(&false)
                     && let Err(error) = leader.log().delete_records_durable(end)
@@ -294,12 +294,9 @@ impl ShardContext<'_> {
                     tracing::warn!(%error, "cannot prune __share_group_state; the next pruning deletes its old records");
                 }
             });
-        });
-        for (place, (change, key, before)) in changes.into_iter().enumerate() {
-            let gather = Arc::clone(&gather);
-            self.store_entry(key, Some(before), change, move |stored| {
-                gather.set(place, stored.is_ok())
-            });
+        };
+        for ((change, key, before), slot) in gather(changes, prune) {
+            self.store_entry(key, Some(before), change, move |stored| slot.set(stored.is_ok()));
         }
     }
 }

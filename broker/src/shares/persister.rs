@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::coordinator::{
     CoordinatorPartition, InternalTopic, coordinator_of, find_partition, load_all,
 };
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::internal::SHARE_GROUPS;
 use loglane_protocol::ResponseError as Code;
 use std::sync::{Arc, Weak};
@@ -104,10 +104,8 @@ impl Persister {
         all: Vec<(SharePartitionKey, ShareState)>,
         callback: impl FnOnce(Vec<(SharePartitionKey, Result<ShareState, Code>)>) + Send + 'static,
     ) {
-        let gather = Gather::new(all.len(), callback);
-        for (place, (key, given)) in all.into_iter().enumerate() {
-            let gather = Arc::clone(&gather);
-            self.ask(key.clone(), api, given, move |outcome| gather.set(place, (key, outcome)));
+        for ((key, given), slot) in gather(all, callback) {
+            self.ask(key.clone(), api, given, move |outcome| slot.set((key, outcome)));
         }
     }
 

@@ -4,7 +4,7 @@
 
 use crate::cluster::TxnMarkerRequest;
 use crate::context::Context;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::groups::Groups;
 use crate::internal::OFFSETS;
 use crate::leader::{Leader, Uncommitted};
@@ -29,20 +29,18 @@ pub(crate) fn write_marker(
     origin: MarkerOrigin,
 ) {
     let TxnMarkerRequest { marker, partitions, then } = marking;
-    let all = Gather::new(partitions.len(), then);
-    for (index, (name, partition)) in partitions.into_iter().enumerate() {
+    for ((name, partition), slot) in gather(partitions, then) {
         let Some(topic) = context.topics.by_name(&name) else {
-            all.set(index, Err(Code::UnknownTopicOrPartition));
+            slot.set(Err(Code::UnknownTopicOrPartition));
             continue;
         };
-        let (all, groups) =
-            (Arc::clone(&all), (name.as_str() == OFFSETS).then(|| Arc::clone(groups)));
+        let groups = (name.as_str() == OFFSETS).then(|| Arc::clone(groups));
         let done = move |written: Result<(), Code>| {
             if let Some(groups) = groups.filter(|_| written.is_ok()) {
                 let is_committed = marker.outcome == TransactionOutcome::Commit;
                 groups.transaction_ended(partition, marker.producer_id, is_committed);
             }
-            all.set(index, written);
+            slot.set(written);
         };
         context.with_leader(&topic, partition, move |leader| match leader {
             Ok(leader) => append(&leader, marker, origin, Box::new(done)),

@@ -12,7 +12,7 @@ use super::transaction::{Producer, Transaction, TransactionState};
 use crate::cluster::TxnMarkerRequest;
 use crate::context::Context;
 use crate::coordinator::WriteOutcome;
-use crate::gather::Gather;
+use crate::gather::{Slot, gather};
 use crate::sync::Mutex;
 use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::ResponseError as Code;
@@ -45,16 +45,8 @@ struct PendingCompletion {
 struct MarkerTarget {
     topic: String,
     partition: i32,
-    /// Waits for all partitions of the transaction. This one has the place `index` there.
-    all: Arc<Gather<()>>,
-    index: usize,
-}
-
-impl MarkerTarget {
-    /// Notes that the partition has its marker, or needs none.
-    fn done(self) {
-        self.all.set(self.index, ());
-    }
+    /// Is set when the partition has its marker, or needs none.
+    slot: Slot<()>,
 }
 
 /// Stores a decision, and writes its markers when it is committed. That may be after the client has got an error for waiting too long.
@@ -102,15 +94,15 @@ impl PendingCompletion {
         let partitions = partitions
             .flat_map(|(topic, all)| all.iter().map(move |partition| (topic, *partition)));
         let this = Arc::clone(self);
-        let all = Gather::new(partitions.clone().count(), move |_| {
+        let done = move |_| {
             this.complete();
             this.answer();
-        });
-        let targets = partitions.enumerate().map(|(index, (topic, partition))| MarkerTarget {
+        };
+        let targets = gather(partitions, done).into_iter();
+        let targets = targets.map(|((topic, partition), slot)| MarkerTarget {
             topic: topic.clone(),
             partition,
-            all: Arc::clone(&all),
-            index,
+            slot,
         });
         self.mark(targets.collect());
     }
@@ -131,7 +123,7 @@ impl PendingCompletion {
                     .or_default()
                     .push(target),
                 // The topic was deleted, and the records with it.
-                None => target.done(),
+                None => target.slot.set(()),
             }
         }
         for (leader, targets) in by_leader {
@@ -164,7 +156,7 @@ impl PendingCompletion {
         for (target, answer) in targets.into_iter().zip(answers) {
             match answer {
                 // A newer producer may write there only after this transaction has ended.
-                Ok(()) | Err(Code::InvalidProducerEpoch) => target.done(),
+                Ok(()) | Err(Code::InvalidProducerEpoch) => target.slot.set(()),
                 Err(code) => {
                     tracing::info!(
                         id = self.id,

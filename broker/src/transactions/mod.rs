@@ -34,7 +34,7 @@ pub(crate) use verification::Admitted;
 
 use crate::context::Context;
 use crate::coordinator::{InternalTopic, find_partition, load_all, partition_of};
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::groups::Groups;
 use crate::internal::{self, OFFSETS, TRANSACTIONS};
 use crate::runtime;
@@ -285,18 +285,16 @@ impl Transactions {
     ) {
         let (logs, select) = (self.logs(), Arc::new(select));
         self.context.jobs.run(move || {
-            let logs: Vec<_> = logs.iter().filter(|log| log.is_here()).collect();
-            let gather = Gather::new(logs.len(), move |found: Vec<Result<Vec<T>, Code>>| {
+            let done = move |found: Vec<Result<Vec<T>, Code>>| {
                 let found = found.into_iter().collect::<Result<Vec<Vec<T>>, Code>>();
                 done(found.map(|found| found.into_iter().flatten().collect()));
-            });
-            for (target, log) in logs.iter().enumerate() {
-                let (gather, select) = (Arc::clone(&gather), Arc::clone(&select));
-                let this = Arc::clone(log);
+            };
+            for (log, slot) in gather(logs.iter().filter(|log| log.is_here()), done) {
+                let (this, select) = (Arc::clone(log), Arc::clone(&select));
                 log.run(move |shard| match this.is_here() {
-                    true => gather.set(target, shard.map(|shard| shard.state.find(&*select))),
+                    true => slot.set(shard.map(|shard| shard.state.find(&*select))),
                     // The next coordinator has its ids.
-                    false => gather.set(target, Ok(Vec::new())),
+                    false => slot.set(Ok(Vec::new())),
                 });
             }
         });

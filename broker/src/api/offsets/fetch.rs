@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::{Arc, Broker, Request, Responder, Unreadable, WITH_IDS};
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::groups::{OffsetLookup, ShardContext};
 use crate::security::{Access, Operation};
 use loglane::Uuid;
@@ -29,11 +29,8 @@ pub(super) fn handle(
     let access = request.access(broker);
     let request: OffsetFetchRequest = request.read_asking()?;
     let (is_stable, version) = (request.require_stable, answer.version());
-    let groups = groups_of(request, version);
-    let fetched = Gather::new(groups.len(), move |groups| respond(answer, groups));
-    for (place, group) in groups.into_iter().enumerate() {
-        let (broker_, fetched) = (Arc::clone(broker), Arc::clone(&fetched));
-        let access = access.clone();
+    for (group, slot) in gather(groups_of(request, version), move |all| respond(answer, all)) {
+        let (broker_, access) = (Arc::clone(broker), access.clone());
         broker.groups.run(&group.group_id.clone(), move |shard| {
             let may_know = access.group(Operation::Describe, &group.group_id);
             let topics = may_know.and(shard).and_then(|shard| {
@@ -48,13 +45,10 @@ pub(super) fn handle(
             });
             let response =
                 OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone());
-            fetched.set(
-                place,
-                match topics {
-                    Ok(topics) => response.with_topics(topics),
-                    Err(code) => failed(response, group, code, version),
-                },
-            );
+            slot.set(match topics {
+                Ok(topics) => response.with_topics(topics),
+                Err(code) => failed(response, group, code, version),
+            });
         });
     }
     Ok(())

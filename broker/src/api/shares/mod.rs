@@ -17,7 +17,7 @@ mod verdicts;
 use super::protocols::Protocol;
 use super::{Api, Request, Unreadable, operations};
 use crate::broker::Broker;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::groups::Refusal;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
@@ -60,11 +60,10 @@ const fn of_brokers<C: PersisterCall>(key: ApiKey) -> Api {
     Api::new::<C>(key, |broker, request, answer| {
         let allowed = request.access(broker).cluster(Operation::ClusterAction);
         let entries = request.read::<C>()?.entries();
-        let gather =
-            Gather::new(entries.len(), move |told: Vec<_>| answer.send(&C::response(&told)));
-        for (place, (key, given)) in entries.into_iter().enumerate() {
-            let (gather, named) = (Arc::clone(&gather), key.clone());
-            let then = move |told| gather.set(place, (named, told));
+        let done = move |told: Vec<_>| answer.send(&C::response(&told));
+        for ((key, given), slot) in gather(entries, done) {
+            let named = key.clone();
+            let then = move |told| slot.set((named, told));
             match allowed.and(is_id(&key.group).then_some(()).ok_or(Code::InvalidRequest)) {
                 Ok(()) => broker.shares.persister.here(key, C::API, given, Box::new(then)),
                 Err(code) => then(Err(code)),
@@ -152,11 +151,9 @@ fn check(
 
 fn describe(broker: &Arc<Broker>, from: Request, answer: Responder) -> Result<(), Unreadable> {
     let request: kafka::ShareGroupDescribeRequest = from.read_asking()?;
-    let gather = Gather::new(request.group_ids.len(), |groups| {
-        answer.send(&kafka::ShareGroupDescribeResponse::default().with_groups(groups))
-    });
-    for (place, id) in request.group_ids.into_iter().enumerate() {
-        let (gather, access) = (Arc::clone(&gather), from.access(broker));
+    let done = |all| answer.send(&kafka::ShareGroupDescribeResponse::default().with_groups(all));
+    for (id, slot) in gather(request.group_ids, done) {
+        let access = from.access(broker);
         let allowed = may(broker, &access, Operation::Describe, &id);
         broker.groups.run(&id.clone(), move |shard| {
             let found = allowed.and_then(|()| {
@@ -170,12 +167,9 @@ fn describe(broker: &Arc<Broker>, from: Request, answer: Responder) -> Result<()
                     request.include_authorized_operations,
                 )))
             });
-            gather.set(
-                place,
-                found.unwrap_or_else(|refusal| {
-                    refused!(DescribedGroup::default().with_group_id(id), refusal)
-                }),
-            );
+            slot.set(found.unwrap_or_else(|refusal| {
+                refused!(DescribedGroup::default().with_group_id(id), refusal)
+            }));
         });
     }
     Ok(())

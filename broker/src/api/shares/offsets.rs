@@ -5,7 +5,7 @@
 use super::{may, number, refused};
 use crate::api::{Request, Unreadable};
 use crate::broker::Broker;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::groups::{Refusal, ShardContext};
 use crate::net::Responder;
 use crate::security::{Access, Operation};
@@ -41,37 +41,28 @@ pub(super) fn describe(
     answer: Responder,
 ) -> Result<(), Unreadable> {
     let request: kafka::DescribeShareGroupOffsetsRequest = from.read_asking()?;
-    let groups = Gather::new(request.groups.len(), |all| {
-        answer.send(&kafka::DescribeShareGroupOffsetsResponse::default().with_groups(all))
-    });
-    for (place, asked) in request.groups.into_iter().enumerate() {
-        let (groups, on, access, id) =
-            (Arc::clone(&groups), Arc::clone(broker), from.access(broker), asked.group_id.clone());
+    let done =
+        |all| answer.send(&kafka::DescribeShareGroupOffsetsResponse::default().with_groups(all));
+    for (asked, slot) in gather(request.groups, done) {
+        let (on, access, id) = (Arc::clone(broker), from.access(broker), asked.group_id.clone());
         broker.groups.run(&id.clone(), move |shard| {
             let group = DescribedGroup::default().with_group_id(id.clone());
             let wanted = match may(&on, &access, Operation::Describe, &id)
                 .and_then(|()| Ok(wanted(shard?, &access, asked)))
             {
                 Ok(wanted) => wanted,
-                Err(refusal) => return groups.set(place, refused!(group, refusal)),
+                Err(refusal) => return slot.set(refused!(group, refusal)),
             };
-            let topics =
-                Gather::new(wanted.len(), move |all| groups.set(place, group.with_topics(all)));
-            for (place, (topic_name, numbers)) in wanted.into_iter().enumerate() {
-                let found = on.topics.find_allowed(
-                    &access,
-                    Operation::Describe,
-                    TopicKey::Name(&topic_name),
-                );
-                let (topics, topic_id) = (Arc::clone(&topics), id_of(&found));
-                let partitions = Gather::new(numbers.len(), move |partitions| {
-                    topics.set(place, DescribedTopic { topic_name, topic_id, partitions })
-                });
-                for (place, number) in numbers.into_iter().enumerate() {
-                    let partitions = Arc::clone(&partitions);
-                    describe_one(&on, &id, found.clone(), number, move |one| {
-                        partitions.set(place, one)
-                    });
+            for ((topic_name, numbers), slot) in
+                gather(wanted, |all| slot.set(group.with_topics(all)))
+            {
+                let key = TopicKey::Name(&topic_name);
+                let found = on.topics.find_allowed(&access, Operation::Describe, key);
+                let topic_id = id_of(&found);
+                let done =
+                    move |partitions| slot.set(DescribedTopic { topic_name, topic_id, partitions });
+                for (number, slot) in gather(numbers, done) {
+                    describe_one(&on, &id, found.clone(), number, move |one| slot.set(one));
                 }
             }
         });

@@ -6,7 +6,7 @@ use super::leaders::Leaders;
 use super::{invalid, is_id, may, number, refused};
 use crate::api::{Request, Unreadable};
 use crate::broker::Broker;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::groups::Refusal;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
@@ -110,12 +110,10 @@ impl Sender {
         epoch: i32,
         then: impl FnOnce(Vec<(Place, i16)>) + Send + 'static,
     ) {
-        let gather = Gather::new(all.len(), then);
-        for (at, (place, verdicts)) in all.into_iter().enumerate() {
-            let gather = Arc::clone(&gather);
-            let then = Box::new(move |stored| gather.set(at, (place, number(&stored))));
+        for ((place, verdicts), slot) in gather(all, then) {
+            let then = move |stored| slot.set((place, number(&stored)));
             match self.queue(place) {
-                Ok(queue) => queue.acknowledge(&self.session.member_id, &verdicts, then),
+                Ok(queue) => queue.acknowledge(&self.session.member_id, &verdicts, Box::new(then)),
                 Err(code) => then(Err(code)),
             }
         }

@@ -5,7 +5,7 @@
 
 use super::code_for;
 use crate::broker::Broker;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::internal::is_internal;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
@@ -37,10 +37,8 @@ pub(super) fn add_partitions(
         ],
         _ => request.transactions,
     };
-    let results = Gather::new(transactions.len(), move |results| respond(answer, results));
-    for (at, transaction) in transactions.into_iter().enumerate() {
-        let results = Arc::clone(&results);
-        add(broker, access, transaction, version, move |result| results.set(at, result));
+    for (transaction, slot) in gather(transactions, move |results| respond(answer, results)) {
+        add(broker, access, transaction, version, move |result| slot.set(result));
     }
 }
 

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use crate::broker::Broker;
-use crate::gather::Gather;
+use crate::gather::gather;
 use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::transactions::{Transaction, TransactionState};
@@ -29,19 +29,14 @@ pub(super) fn describe(
     request: DescribeTransactionsRequest,
     answer: Responder,
 ) {
-    let ids = request.transactional_ids;
-    let gather = Gather::new(ids.len(), move |states| {
-        answer.send(&DescribeTransactionsResponse::default().with_transaction_states(states));
-    });
-    for (place, id) in ids.into_iter().enumerate() {
-        let (gather, state) = (Arc::clone(&gather), Described::default());
-        let state = state.with_transactional_id(id.clone());
-        let tell = move |found: Result<Transaction, Code>| {
-            let told = match found {
-                Ok(transaction) => described(state, &transaction),
-                Err(code) => state.with_error_code(code.code()),
-            };
-            gather.set(place, told);
+    let done = move |all| {
+        answer.send(&DescribeTransactionsResponse::default().with_transaction_states(all))
+    };
+    for (id, slot) in gather(request.transactional_ids, done) {
+        let state = Described::default().with_transactional_id(id.clone());
+        let tell = move |found: Result<Transaction, Code>| match found {
+            Ok(transaction) => slot.set(described(state, &transaction)),
+            Err(code) => slot.set(state.with_error_code(code.code())),
         };
         match access.transactional_id(Operation::Describe, &id) {
             Ok(()) => broker.transactions.find(&id, tell),

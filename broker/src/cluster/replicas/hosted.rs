@@ -8,7 +8,7 @@ use super::{Replica, Replicas, Slots};
 use crate::cluster::Dir;
 use crate::cluster::image::Topic;
 use crate::error::code_of;
-use crate::gather::Gather;
+use crate::gather::gather;
 use loglane_protocol::ResponseError as Code;
 use std::io;
 use std::path::Path;
@@ -156,13 +156,8 @@ impl Replicas {
         partitions: Vec<(Arc<Topic>, i32)>,
         then: impl FnOnce() + Send + 'static,
     ) {
-        if partitions.is_empty() {
-            return then();
-        }
-        let gather = Gather::new(partitions.len(), move |_: Vec<()>| then());
-        for (at, (topic, number)) in partitions.into_iter().enumerate() {
-            let gather = Arc::clone(&gather);
-            self.with_open(&topic, number, move |_| gather.set(at, ()));
+        for ((topic, number), slot) in gather(partitions, move |_| then()) {
+            self.with_open(&topic, number, move |_| slot.set(()));
         }
     }
 
