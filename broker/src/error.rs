@@ -83,8 +83,28 @@ impl Error {
 /// Why a request is refused: for the client's program, and for its user.
 pub(crate) type Refused = (Code, Option<String>);
 
+/// Puts the code and the message of a refusal into a response, or into a part of one.
+macro_rules! refused {
+    ($response:expr, $refusal:expr) => {{
+        let (code, message): $crate::error::Refused = $refusal.into();
+        $response.with_error_code(code.code()).with_error_message(message.map(Into::into))
+    }};
+}
+pub(crate) use refused;
+
+/// The code that a response has for a result.
+pub(crate) fn error_code<T>(result: Result<T, Code>) -> i16 {
+    result.err().map_or(0, |code| code.code())
+}
+
 /// A request that does not follow its schema. Its connection ends, as with Kafka.
 pub(crate) struct Unreadable(pub(crate) String);
+
+impl From<loglane_protocol::Error> for Unreadable {
+    fn from(error: loglane_protocol::Error) -> Unreadable {
+        Unreadable(error.to_string())
+    }
+}
 
 /// An error of the engine as a client is told.
 pub(crate) fn described(error: loglane::Error) -> Refused {

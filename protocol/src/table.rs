@@ -348,7 +348,7 @@ macro_rules! apis {
             }
 
             /// The versions of its request.
-            pub fn versions(self) -> VersionRange {
+            pub const fn versions(self) -> VersionRange {
                 match self {
                     $(ApiKey::$name => $request::VERSIONS,)*
                 }

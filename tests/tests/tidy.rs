@@ -373,8 +373,9 @@ fn second_brokers(files: &[(String, String)]) -> Vec<String> {
     let (mut found, mut handled) = (Vec::new(), BTreeSet::new());
     for (name, text) in files {
         let code: String = text.split_whitespace().collect();
-        // A handler is listed as `…::<Request>(ApiKey::Name` or `refused!(Name`.
-        for after in code.split(">(ApiKey::").skip(1).chain(code.split("refused!(").skip(1)) {
+        // A handler is listed as `api!(Name`, `unsupported!(Name`, `Api::new(ApiKey::Name` or `…>(ApiKey::Name`.
+        let forms = ["api!(", "unsupported!(", "Api::new(ApiKey::", ">(ApiKey::"];
+        for after in forms.iter().flat_map(|form| code.split(form).skip(1)) {
             let api: String = after.chars().take_while(char::is_ascii_alphanumeric).collect();
             if api.starts_with(char::is_uppercase) && !handled.insert(api.clone()) {
                 found.push(format!("{name}: {api} has a second handler"));
@@ -397,7 +398,7 @@ fn a_single_broker_and_a_member_have_the_same_handlers() {
     let (files, _) = code_of("broker", &[]);
     assert_eq!(second_brokers(&files), Vec::<String>::new());
     for (planted, expected) in [
-        ("Api::new::<FetchRequest>(\n    ApiKey::Fetch, other)", "Fetch has a second handler"),
+        ("api!(\n    Fetch, other)", "Fetch has a second handler"),
         ("if broker\n    .member.is_some() {}", "which kind"),
         ("broker.options.membership.iter()", "which kind"),
         ("broker.replicas.are_sole()", "which kind"),

@@ -2,40 +2,36 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
 use crate::error::Refused;
+use crate::error::refused;
 use crate::security::acl_filter::Filter;
 use crate::security::acls::Rule;
 use crate::security::{Access, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
-use loglane_protocol::messages::{ApiKey, DescribeAclsRequest, DescribeAclsResponse};
+use loglane_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
+use std::sync::Arc;
 
-pub(super) const APIS: &[Api] =
-    &[Api::new::<DescribeAclsRequest>(ApiKey::DescribeAcls, |broker, request, answer| {
-        let access = request.access(broker);
-        answer.send(&describe(broker, &access, request.read()?));
-        Ok(())
-    })];
+pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeAclsRequest>) {
+    let response = DescribeAclsResponse::default().with_error_message(None);
+    from.answer.send(&match find(broker, &from.access, from.body) {
+        Ok(resources) => response.with_resources(resources),
+        Err(why) => refused!(response, why),
+    });
+}
 
-fn describe(
+fn find(
     broker: &Broker,
     access: &Access,
     request: DescribeAclsRequest,
-) -> DescribeAclsResponse {
-    let response = DescribeAclsResponse::default().with_error_message(None);
-    let refused = |(code, message): Refused| {
-        let response = DescribeAclsResponse::default().with_error_code(code.code());
-        response.with_error_message(message.map(StrBytes::from_string))
-    };
-    if let Err(code) = access.cluster(Operation::Describe) {
-        return refused((code, None));
-    }
+) -> Result<Vec<DescribeAclsResource>, Refused> {
+    access.cluster(Operation::Describe).map_err(|code| (code, None))?;
     let Some(authorizer) = &broker.security.authorizer else {
         let message = "No Authorizer is configured on the broker".to_owned();
-        return refused((Code::SecurityDisabled, Some(message)));
+        return Err((Code::SecurityDisabled, Some(message)));
     };
     let filter = Filter {
         resource_type: request.resource_type_filter,
@@ -46,9 +42,7 @@ fn describe(
         operation: request.operation,
         permission: request.permission_type,
     };
-    if let Err(why) = filter.check() {
-        return refused(why);
-    }
+    filter.check()?;
     let all = authorizer.all();
     let found: Vec<&Rule> = all.iter().filter(|rule| filter.matches(rule)).collect();
     // Rules are in the order of what they are about.
@@ -67,7 +61,7 @@ fn describe(
             .with_pattern_type(first.pattern_type);
         Some(resource.with_acls(rules.collect()))
     });
-    response.with_resources(resources.collect())
+    Ok(resources.collect())
 }
 
 fn about(rule: &Rule) -> (i8, &str, i8) {

@@ -3,7 +3,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Api, Request, Unreadable};
+use super::{Api, requester};
+use super::{Request, Unreadable};
 use crate::broker::Broker;
 use crate::controller::Envelope;
 use crate::net::Responder;
@@ -33,54 +34,31 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A request that the controller answers.
-trait AdminRequest: loglane_protocol::Request {
+pub(super) trait AdminRequest: loglane_protocol::Request {
     /// The response with an error for each thing that was asked for.
     fn refused(self, code: i16) -> Self::Response;
 }
 
-const fn of_controller<R: AdminRequest>(key: ApiKey) -> Api {
-    Api { is_of_controller: true, ..Api::new::<R>(key, submit::<R>) }
+pub(super) const fn api<R: AdminRequest>(key: ApiKey) -> Api {
+    assert!(key as i16 == R::KEY);
+    Api { is_of_controller: true, ..Api::new(key, submit::<R>) }
 }
 
-fn submit<R: AdminRequest>(
-    broker: &Arc<Broker>,
-    request: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
+fn submit<R: AdminRequest>(broker: &Arc<Broker>, request: Request) -> Result<(), Unreadable> {
+    let Request { body, whole, access, client, answer, .. } = request;
     // A client that has not logged in does not come so far.
-    let Some(from) = request.requester() else { return Ok(()) };
-    let access = request.access(broker);
-    let Request { key, version, body, whole, .. } = request;
+    let (Some(from), Ok(key)) = (requester(&client), ApiKey::try_from(R::KEY)) else {
+        return Ok(());
+    };
     let refuse = |request: &Envelope, code: Code, answer: Responder| {
         // A request that cannot be read gets no response. Its connection ends.
         if let Ok(asked) = request.read::<R>() {
             answer.send(&asked.refused(code.code()));
         }
     };
-    let envelope = Envelope { key, version, body, whole, from, access, refuse };
+    let envelope = Envelope { key, version: answer.version(), body, whole, from, access, refuse };
     Arc::clone(&broker.controller).submit(envelope, answer)
 }
-
-#[rustfmt::skip]
-pub(super) const APIS: &[Api] = &[
-    of_controller::<AddRaftVoterRequest>(ApiKey::AddRaftVoter),
-    of_controller::<AlterClientQuotasRequest>(ApiKey::AlterClientQuotas),
-    of_controller::<AlterConfigsRequest>(ApiKey::AlterConfigs),
-    of_controller::<AlterPartitionReassignmentsRequest>(ApiKey::AlterPartitionReassignments),
-    of_controller::<AlterUserScramCredentialsRequest>(ApiKey::AlterUserScramCredentials),
-    of_controller::<CreateAclsRequest>(ApiKey::CreateAcls),
-    of_controller::<CreatePartitionsRequest>(ApiKey::CreatePartitions),
-    of_controller::<CreateTopicsRequest>(ApiKey::CreateTopics),
-    of_controller::<DeleteAclsRequest>(ApiKey::DeleteAcls),
-    of_controller::<DeleteTopicsRequest>(ApiKey::DeleteTopics),
-    of_controller::<DescribeQuorumRequest>(ApiKey::DescribeQuorum),
-    of_controller::<ElectLeadersRequest>(ApiKey::ElectLeaders),
-    of_controller::<IncrementalAlterConfigsRequest>(ApiKey::IncrementalAlterConfigs),
-    of_controller::<ListPartitionReassignmentsRequest>(ApiKey::ListPartitionReassignments),
-    of_controller::<RemoveRaftVoterRequest>(ApiKey::RemoveRaftVoter),
-    of_controller::<UnregisterBrokerRequest>(ApiKey::UnregisterBroker),
-    of_controller::<UpdateFeaturesRequest>(ApiKey::UpdateFeatures),
-];
 
 /// Requests whose response has one error for all of it.
 macro_rules! refused_as_a_whole {

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
 use crate::configs::{self, Setting, Source};
 use crate::controller::resources::{
@@ -10,8 +10,8 @@ use crate::controller::resources::{
 };
 use crate::endpoint;
 use crate::error::Refused;
-use crate::net::Responder;
-use crate::security::{Access, Operation};
+use crate::error::refused;
+use crate::security::Operation;
 use crate::topics::check_name;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -21,30 +21,10 @@ use loglane_protocol::messages::describe_configs_response::{
 };
 use loglane_protocol::messages::list_config_resources_response::ConfigResource;
 use loglane_protocol::messages::{
-    ApiKey, DescribeConfigsRequest, DescribeConfigsResponse, ListConfigResourcesRequest,
+    DescribeConfigsRequest, DescribeConfigsResponse, ListConfigResourcesRequest,
     ListConfigResourcesResponse,
 };
 use std::sync::Arc;
-
-pub(super) const APIS: &[Api] = &[
-    Api::new::<DescribeConfigsRequest>(ApiKey::DescribeConfigs, |broker, request, answer| {
-        describe(broker, request.access(broker), request.read_asking()?, answer);
-        Ok(())
-    }),
-    Api::new::<ListConfigResourcesRequest>(
-        ApiKey::ListConfigResources,
-        |broker, request, answer| {
-            let response = match request.access(broker).cluster(Operation::DescribeConfigs) {
-                Ok(()) => {
-                    list(broker, &request.read()?, answer.version(), &request.client.endpoint.name)
-                }
-                Err(code) => ListConfigResourcesResponse::default().with_error_code(code.code()),
-            };
-            answer.send(&response);
-            Ok(())
-        },
-    ),
-];
 
 /// The largest number of groups whose settings one request gets. Any name has the defaults, so what the broker has is no limit for these.
 const GROUPS_MAX: usize = 1_000;
@@ -52,12 +32,8 @@ const GROUPS_MAX: usize = 1_000;
 /// Settings for the metrics of clients, by Kafka's names.
 const OF_CLIENT_METRICS: [&str; 3] = ["interval.ms", "match", "metrics"];
 
-fn describe(
-    broker: &Arc<Broker>,
-    access: Access,
-    request: DescribeConfigsRequest,
-    answer: Responder,
-) {
+pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeConfigsRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let broker = Arc::clone(broker);
     Arc::clone(&broker).jobs.run(move || {
         let mut groups = 0;
@@ -83,9 +59,7 @@ fn describe(
                     let shown = settings.into_iter().filter(is_asked);
                     result.with_configs(shown.map(|setting| shown_as(setting, &request)).collect())
                 }
-                Err((code, message)) => result
-                    .with_error_code(code.code())
-                    .with_error_message(message.map(StrBytes::from_string)),
+                Err(why) => refused!(result, why),
             }
         });
         answer.send(&DescribeConfigsResponse::default().with_results(results.collect()));
@@ -162,19 +136,17 @@ fn shown_as(setting: Setting, request: &DescribeConfigsRequest) -> DescribeConfi
 }
 
 /// What has settings. Version 0 knows those of clients' metrics alone.
-fn list(
-    broker: &Broker,
-    request: &ListConfigResourcesRequest,
-    version: i16,
-    listener: &str,
-) -> ListConfigResourcesResponse {
-    let known: &[i8] = match version {
+pub(super) fn list(broker: &Arc<Broker>, from: Request<ListConfigResourcesRequest>) {
+    let Request { body: request, access, client, answer, .. } = from;
+    let known: &[i8] = match answer.version() {
         0 => &[CLIENT_METRICS],
         _ => &[TOPIC, BROKER, LOGGER, CLIENT_METRICS, GROUP],
     };
     let response = ListConfigResourcesResponse::default();
-    if request.resource_types.iter().any(|kind| !known.contains(kind)) {
-        return response.with_error_code(Code::UnsupportedVersion.code());
+    let is_known = request.resource_types.iter().all(|kind| known.contains(kind));
+    let is_known = is_known.then_some(()).ok_or(Code::UnsupportedVersion);
+    if let Err(code) = access.cluster(Operation::DescribeConfigs).and(is_known) {
+        return answer.send(&response.with_error_code(code.code()));
     }
     let asked = if request.resource_types.is_empty() { known } else { &request.resource_types };
     let resource = |kind, name: StrBytes| {
@@ -182,7 +154,8 @@ fn list(
     };
     let (image, mut found) = (broker.image(), Vec::new());
     for kind in [LOGGER, BROKER].into_iter().filter(|kind| asked.contains(kind)) {
-        let brokers = super::metadata::reachable(&image, listener).map(|(id, ..)| id.0);
+        let brokers =
+            super::metadata::reachable(&image, &client.endpoint.name).map(|(id, ..)| id.0);
         found.extend(brokers.map(|id| resource(kind, StrBytes::from_string(id.to_string()))));
     }
     if asked.contains(&TOPIC) {
@@ -196,5 +169,5 @@ fn list(
         let groups = broker.group_settings.all().into_keys();
         found.extend(groups.map(|group| resource(GROUP, StrBytes::from_string(group))));
     }
-    response.with_config_resources(found)
+    answer.send(&response.with_config_resources(found));
 }

@@ -2,10 +2,12 @@
 
 #![forbid(unsafe_code)]
 
+use super::groups::not_found;
 use super::protocols::Protocol;
-use super::{Api, Request, Unreadable, operations};
+use super::{Request, operations};
 use crate::broker::Broker;
 use crate::configs::Assignor;
+use crate::error::refused;
 use crate::gather::gather;
 use crate::groups::{Matches, Refusal, Sender, matching};
 use crate::net::Responder;
@@ -14,41 +16,26 @@ use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use loglane_protocol::messages::{
-    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse,
 };
 use std::sync::Arc;
-
-pub(super) const APIS: &[Api] = &[
-    Api::new::<ConsumerGroupHeartbeatRequest>(ApiKey::ConsumerGroupHeartbeat, heartbeat),
-    Api::new::<ConsumerGroupDescribeRequest>(ApiKey::ConsumerGroupDescribe, describe),
-];
 
 /// From this version on members choose their ids themselves.
 const HAS_ID: i16 = 1;
 
-fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let body: ConsumerGroupHeartbeatRequest = request.read()?;
-    if !Protocol::Consumer.is_on(broker) {
-        respond(answer, Err(Code::UnsupportedVersion.into()));
-        return Ok(());
+pub(super) fn heartbeat(broker: &Arc<Broker>, from: Request<ConsumerGroupHeartbeatRequest>) {
+    let Request { body, access, client_id, client, answer, .. } = from;
+    let checked = Protocol::Consumer.check(broker).map_err(Refusal::from);
+    let checked =
+        checked.and_then(|()| check(&body, answer.version(), &broker.options.group_assignors));
+    if let Err(refusal) = checked.and_then(|()| Ok(may_read(&access, &body)?)) {
+        return respond(answer, Err(refusal));
     }
-    if let Err(refusal) = check(&body, request.version, &broker.options.group_assignors) {
-        respond(answer, Err(refusal));
-        return Ok(());
-    }
-    let access = request.access(broker);
-    if let Err(code) = may_read(&access, &body) {
-        respond(answer, Err(code.into()));
-        return Ok(());
-    }
-    let client_id = request.client_id.unwrap_or_default();
-    let client_host = Arc::clone(&request.client.host);
-    let from = Sender { client_id, client_host, access: access.clone() };
+    let from = Sender { client_id, client_host: Arc::clone(&client.host), access: access.clone() };
     let pattern = body.subscribed_topic_regex.clone().filter(|pattern| !pattern.is_empty());
     let Some(pattern) = pattern else {
-        beat(broker, body, from, None, answer);
-        return Ok(());
+        return beat(broker, body, from, None, answer);
     };
     // To look for it among all topics may take long.
     let this = Arc::clone(broker);
@@ -59,7 +46,6 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Resul
             respond(answer, Err(Refusal { code: Code::InvalidRegularExpression, message }));
         }
     });
-    Ok(())
 }
 
 fn beat(
@@ -78,11 +64,9 @@ fn beat(
 }
 
 fn respond(answer: Responder, result: Result<ConsumerGroupHeartbeatResponse, Refusal>) {
-    answer.send(&result.unwrap_or_else(|refusal| {
-        ConsumerGroupHeartbeatResponse::default()
-            .with_error_code(refusal.code.code())
-            .with_error_message(refusal.into_message())
-    }));
+    answer.send(
+        &result.unwrap_or_else(|why| refused!(ConsumerGroupHeartbeatResponse::default(), why)),
+    );
 }
 
 fn may_read(access: &Access, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Code> {
@@ -138,46 +122,27 @@ fn check(
 }
 
 /// Who may not know of a topic that a group reads learns nothing of the group.
-fn knows_topics(
-    access: &Access,
-    group: Option<DescribedGroup>,
-) -> Result<Option<DescribedGroup>, Code> {
-    for member in group.iter().flat_map(|group| &group.members) {
-        let parts = [&member.assignment, &member.target_assignment].into_iter();
-        for topic in parts.flat_map(|part| &part.topic_partitions) {
-            access.topic(Operation::Describe, &topic.topic_name)?;
-        }
-    }
-    Ok(group)
+fn knows_topics(access: &Access, group: &DescribedGroup) -> Result<(), Code> {
+    let parts = group.members.iter().flat_map(|one| [&one.assignment, &one.target_assignment]);
+    let mut topics = parts.flat_map(|part| &part.topic_partitions);
+    topics.try_for_each(|topic| access.topic(Operation::Describe, &topic.topic_name))
 }
 
-fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: ConsumerGroupDescribeRequest = request.read_asking()?;
+pub(super) fn describe(broker: &Arc<Broker>, from: Request<ConsumerGroupDescribeRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let done = |all| answer.send(&ConsumerGroupDescribeResponse::default().with_groups(all));
-    let is_asked = request.include_authorized_operations;
-    let is_on = Protocol::Consumer.is_on(broker).then_some(()).ok_or(Code::UnsupportedVersion);
     for (id, slot) in gather(request.group_ids, done) {
+        let allowed = Protocol::Consumer.check(broker).and(access.group(Operation::Describe, &id));
         let access = access.clone();
         broker.groups.run(&id.clone(), move |shard| {
-            let may_know = is_on.and(access.group(Operation::Describe, &id));
-            let found = may_know.and(shard).map(|shard| shard.describe_consumers(&id));
-            let found = found.and_then(|group| knows_topics(&access, group));
-            let missing = DescribedGroup::default().with_group_id(id.clone());
-            slot.set(match found {
-                Ok(Some(group)) => {
-                    let operations = operations::of_group(&access, &id, is_asked);
-                    group.with_authorized_operations(operations)
-                }
-                Ok(None) => {
-                    let message = format!("Group {} not found.", id.as_str());
-                    missing
-                        .with_error_code(Code::GroupIdNotFound.code())
-                        .with_error_message(Some(StrBytes::from_string(message)))
-                }
-                Err(code) => missing.with_error_code(code.code()),
+            let found = allowed.and(shard).map_err(Refusal::from).and_then(|shard| {
+                let group = shard.describe_consumers(&id).ok_or_else(|| not_found(&id))?;
+                knows_topics(&access, &group)?;
+                let is_asked = request.include_authorized_operations;
+                Ok(group.with_authorized_operations(operations::of_group(&access, &id, is_asked)))
             });
+            let missing = DescribedGroup::default().with_group_id(id);
+            slot.set(found.unwrap_or_else(|why| refused!(missing, why)));
         });
     }
-    Ok(())
 }

@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::Request;
 use crate::collections::HashSet;
 use loglane_protocol::Message;
 use loglane_protocol::messages as kafka;
@@ -16,6 +17,11 @@ const REPEATS_MAX: usize = 16;
 /// A request with a list of things to describe.
 pub(super) trait Asking: Message {
     fn drop_repeats(&mut self);
+}
+
+pub(super) fn drop_repeats<M: Asking>(mut request: Request<M>) -> Request<M> {
+    request.body.drop_repeats();
+    request
 }
 
 /// Returns a filter for the keys of one request. It is false for each repeat beyond [`REPEATS_MAX`].

@@ -3,9 +3,10 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
 use crate::error::code_of;
+use crate::error::error_code;
 use crate::gather::gather;
 use crate::internal::is_internal;
 use crate::net::Responder;
@@ -16,16 +17,14 @@ use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
-use loglane_protocol::messages::{ApiKey, DeleteRecordsRequest, DeleteRecordsResponse};
+use loglane_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) const APIS: &[Api] =
-    &[Api::new::<DeleteRecordsRequest>(ApiKey::DeleteRecords, |broker, request, answer| {
-        let (on, access, request) = (Arc::clone(broker), request.access(broker), request.read()?);
-        broker.disk.run(move || delete(&on, &access, request, answer));
-        Ok(())
-    })];
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<DeleteRecordsRequest>) {
+    let on = Arc::clone(broker);
+    broker.disk.run(move || delete(&on, &from.access, from.body, from.answer));
+}
 
 fn delete(broker: &Broker, access: &Access, request: DeleteRecordsRequest, answer: Responder) {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
@@ -52,7 +51,7 @@ fn delete(broker: &Broker, access: &Access, request: DeleteRecordsRequest, answe
     let done = move |results: Vec<Result<(), Code>>| {
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         for (partition, result) in partitions.zip(results) {
-            partition.error_code = result.err().map_or(0, |code| code.code());
+            partition.error_code = error_code(result);
         }
         answer.send(&response);
     };

@@ -2,31 +2,22 @@
 
 #![forbid(unsafe_code)]
 
+use super::Request;
 use super::metadata::for_controller;
-use super::{Api, operations};
+use super::operations;
 use crate::broker::Broker;
 use crate::cluster::image::Node;
-use crate::security::Access;
 use loglane_protocol::messages::describe_cluster_response::DescribeClusterBroker;
-use loglane_protocol::messages::{ApiKey, DescribeClusterRequest, DescribeClusterResponse};
+use loglane_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use loglane_protocol::{ResponseError as Code, StrBytes};
+use std::sync::Arc;
 
-pub(super) const APIS: &[Api] =
-    &[Api::new::<DescribeClusterRequest>(ApiKey::DescribeCluster, |broker, request, answer| {
-        let (access, listener) = (request.access(broker), &request.client.endpoint.name);
-        answer.send(&describe(broker, &access, listener, &request.read()?));
-        Ok(())
-    })];
-
-fn describe(
-    broker: &Broker,
-    access: &Access,
-    listener: &str,
-    request: &DescribeClusterRequest,
-) -> DescribeClusterResponse {
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<DescribeClusterRequest>) {
+    let Request { body: request, access, client, answer, .. } = from;
+    let listener = &client.endpoint.name;
     let (response, image) = (DescribeClusterResponse::default(), &broker.image());
     if let Err(code) = check_endpoint_type(request.endpoint_type) {
-        return response.with_error_code(code.code());
+        return answer.send(&response.with_error_code(code.code()));
     }
     let asked = |node: &Node| request.include_fenced_brokers || !node.is_fenced;
     let brokers = image.nodes.iter().filter(|(_, node)| asked(node)).filter_map(|(id, node)| {
@@ -39,14 +30,12 @@ fn describe(
             .with_is_fenced(node.is_fenced);
         Some(broker)
     });
-    response
+    let operations = operations::of_cluster(&access, request.include_cluster_authorized_operations);
+    let response = response
         .with_cluster_id(StrBytes::from_string(broker.cluster_id.clone()))
         .with_controller_id(for_controller(broker, image, listener))
-        .with_brokers(brokers.collect())
-        .with_cluster_authorized_operations(operations::of_cluster(
-            access,
-            request.include_cluster_authorized_operations,
-        ))
+        .with_brokers(brokers.collect());
+    answer.send(&response.with_cluster_authorized_operations(operations));
 }
 
 /// Whether a client asks for brokers.

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
 use crate::error::code_of;
 use crate::security::{Access, Operation};
@@ -11,18 +11,13 @@ use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
 };
-use loglane_protocol::messages::{ApiKey, DescribeProducersRequest, DescribeProducersResponse};
+use loglane_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use std::sync::Arc;
 
-pub(super) const APIS: &[Api] = &[Api::new::<DescribeProducersRequest>(
-    ApiKey::DescribeProducers,
-    |broker, request, answer| {
-        let (on, access) = (Arc::clone(broker), request.access(broker));
-        let request = request.read_asking()?;
-        broker.disk.run(move || answer.send(&describe(&on, &access, request)));
-        Ok(())
-    },
-)];
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<DescribeProducersRequest>) {
+    let on = Arc::clone(broker);
+    broker.disk.run(move || from.answer.send(&describe(&on, &from.access, from.body)));
+}
 
 fn describe(
     broker: &Broker,

@@ -2,7 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Api, operations};
+use super::Request;
+use super::operations;
+use crate::broker::Broker;
 use crate::cluster::Image;
 use crate::internal::is_internal;
 use crate::security::{Access, Operation};
@@ -12,21 +14,18 @@ use loglane_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
 use loglane_protocol::messages::{
-    ApiKey, BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicName,
+    BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicName,
 };
 use std::collections::BTreeSet;
-
-pub(super) const APIS: &[Api] = &[Api::new::<DescribeTopicPartitionsRequest>(
-    ApiKey::DescribeTopicPartitions,
-    |broker, request, answer| {
-        let (access, listener) = (request.access(broker), &request.client.endpoint.name);
-        answer.send(&describe(&broker.image(), &access, listener, request.read()?));
-        Ok(())
-    },
-)];
+use std::sync::Arc;
 
 /// Most partitions in a response (`max.request.partition.size.limit`).
 const PARTITIONS_MAX: i32 = 2_000;
+
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<DescribeTopicPartitionsRequest>) {
+    let listener = &from.client.endpoint.name;
+    from.answer.send(&describe(&broker.image(), &from.access, listener, from.body));
+}
 
 /// Partitions of topics, in the order of their names, from the cursor on and as many as the client takes.
 fn describe(

@@ -2,19 +2,16 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Api, Request};
+use super::Request;
 use crate::broker::Broker;
 use crate::cluster::Image;
 use crate::coordinator::coordinator_of;
 use crate::internal::{OFFSETS, SHARE_GROUPS, TRANSACTIONS};
-use crate::net::Responder;
 use crate::security::{Access, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::find_coordinator_response::Coordinator;
-use loglane_protocol::messages::{
-    ApiKey, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse,
-};
+use loglane_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use std::sync::Arc;
 
 /// Kafka's numbers of what has a coordinator.
@@ -25,44 +22,31 @@ const SHARE_GROUP: i8 = 2;
 /// Earlier versions do not know share groups.
 const KNOWS_SHARE_GROUPS: i16 = 6;
 
-pub(super) const APIS: &[Api] =
-    &[Api::new::<FindCoordinatorRequest>(ApiKey::FindCoordinator, |broker, request, answer| {
-        let asked = request.read()?;
-        handle(broker, request, asked, answer);
-        Ok(())
-    })];
-
 /// Has the coordinators' topic created if it is missing, and then answers.
-fn handle(broker: &Arc<Broker>, from: Request, asked: FindCoordinatorRequest, answer: Responder) {
-    let topic = match asked.key_type {
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<FindCoordinatorRequest>) {
+    let topic = match from.body.key_type {
         GROUP => Ok(OFFSETS),
         TRANSACTION => Ok(TRANSACTIONS),
-        SHARE_GROUP if from.version >= KNOWS_SHARE_GROUPS => Ok(SHARE_GROUPS),
+        SHARE_GROUP if from.answer.version() >= KNOWS_SHARE_GROUPS => Ok(SHARE_GROUPS),
         _ => Err(Code::InvalidRequest),
     };
     let Some(missing) = topic.ok().filter(|topic| broker.topics.by_name(topic).is_none()) else {
-        return respond(broker, &from, asked, topic, answer);
+        return respond(broker, from, topic);
     };
     let on = Arc::clone(broker);
     broker.jobs.run(move || {
         // Until the topic is there, clients hear that no coordinator is available, and ask again.
         let _ = on.make_topic(missing);
-        respond(&on, &from, asked, topic, answer);
+        respond(&on, from, topic);
     });
 }
 
-fn respond(
-    broker: &Broker,
-    from: &Request,
-    asked: FindCoordinatorRequest,
-    topic: Result<&str, Code>,
-    answer: Responder,
-) {
-    let (image, access) = (broker.image(), from.access(broker));
+fn respond(broker: &Broker, from: Request<FindCoordinatorRequest>, topic: Result<&str, Code>) {
+    let (image, Request { body: asked, access, client, answer, .. }) = (broker.image(), from);
     let of = |key: StrBytes| {
         let found = topic.and_then(|topic| {
             may_know(&access, asked.key_type, &key)?;
-            find(&image, topic, &key, &from.client.endpoint.name)
+            find(&image, topic, &key, &client.endpoint.name)
         });
         let (code, id, host, port) = match found {
             Ok((id, host, port)) => (0, id, host, port),

@@ -2,11 +2,14 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Api, Request, Unreadable, operations};
+use super::{Request, operations};
 use crate::broker::Broker;
+use crate::error::{error_code, refused};
 use crate::gather::gather;
+use crate::groups::Refusal;
 use crate::groups::refuse_join;
 use crate::net::Responder;
+use crate::security::Access;
 use crate::security::Operation;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -15,23 +18,12 @@ use loglane_protocol::messages::describe_groups_response::DescribedGroup;
 use loglane_protocol::messages::leave_group_request::MemberIdentity;
 use loglane_protocol::messages::leave_group_response::MemberResponse;
 use loglane_protocol::messages::{
-    ApiKey, DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest,
-    DescribeGroupsResponse, GroupId, HeartbeatRequest, HeartbeatResponse, JoinGroupRequest,
-    LeaveGroupRequest, LeaveGroupResponse, ListGroupsRequest, ListGroupsResponse, SyncGroupRequest,
-    SyncGroupResponse,
+    DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
+    GroupId, HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, LeaveGroupRequest,
+    LeaveGroupResponse, ListGroupsRequest, ListGroupsResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use std::sync::Arc;
 use std::time::Duration;
-
-pub(super) const APIS: &[Api] = &[
-    Api::new::<JoinGroupRequest>(ApiKey::JoinGroup, join),
-    Api::new::<SyncGroupRequest>(ApiKey::SyncGroup, sync),
-    Api::new::<HeartbeatRequest>(ApiKey::Heartbeat, heartbeat),
-    Api::new::<LeaveGroupRequest>(ApiKey::LeaveGroup, leave),
-    Api::new::<DescribeGroupsRequest>(ApiKey::DescribeGroups, describe),
-    Api::new::<ListGroupsRequest>(ApiKey::ListGroups, list),
-    Api::new::<DeleteGroupsRequest>(ApiKey::DeleteGroups, delete),
-];
 
 /// Most protocols of one member. Clients have a few, and the broker compares them with those of all other members.
 const PROTOCOLS_MAX: usize = 100;
@@ -40,12 +32,11 @@ const PROTOCOLS_BYTES_MAX: usize = 16 << 20;
 /// From this version on a group that does not exist is an error, and not one that is dead.
 const MISSING_IS_AN_ERROR: i16 = 6;
 
-fn join(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let body: JoinGroupRequest = request.read()?;
+pub(super) fn join(broker: &Arc<Broker>, from: Request<JoinGroupRequest>) {
+    let Request { body, access, client_id, client, answer, .. } = from;
     let bytes: usize = body.protocols.iter().map(|protocol| protocol.metadata.len()).sum();
-    let may_join = request.access(broker).group(Operation::Read, &body.group_id);
+    let may_join = may_read(&access, &body.group_id);
     let code = match () {
-        () if body.group_id.is_empty() => Some(Code::InvalidGroupId),
         () if may_join.is_err() => may_join.err(),
         () if !may_be_silent(broker, body.session_timeout_ms) => Some(Code::InvalidSessionTimeout),
         () if body.protocols.len() > PROTOCOLS_MAX || bytes > PROTOCOLS_BYTES_MAX => {
@@ -54,15 +45,16 @@ fn join(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(),
         () => None,
     };
     if let Some(code) = code {
-        refuse_join(answer, &body, code);
-        return Ok(());
+        return refuse_join(answer, &body, code);
     }
-    let client_id = request.client_id.unwrap_or_default();
     broker.groups.run(&body.group_id.clone(), move |shard| match shard {
-        Ok(shard) => shard.join(&body, client_id, &request.client.host, answer),
+        Ok(shard) => shard.join(&body, client_id, &client.host, answer),
         Err(code) => refuse_join(answer, &body, code),
     });
-    Ok(())
+}
+
+fn may_read(access: &Access, group: &str) -> Result<(), Code> {
+    if group.is_empty() { Err(Code::InvalidGroupId) } else { access.group(Operation::Read, group) }
 }
 
 /// Whether a member may ask to be given up after this time.
@@ -72,62 +64,41 @@ fn may_be_silent(broker: &Broker, timeout_ms: i32) -> bool {
     u64::try_from(timeout_ms).is_ok_and(|ms| range.contains(&Duration::from_millis(ms)))
 }
 
-fn sync(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: SyncGroupRequest = request.read()?;
+pub(super) fn sync(broker: &Arc<Broker>, from: Request<SyncGroupRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let refuse = |answer: Responder, code: Code| {
         answer.send(&SyncGroupResponse::default().with_error_code(code.code()));
     };
     let lacks_protocol = request.protocol_type.is_none() || request.protocol_name.is_none();
     if answer.version() >= 5 && lacks_protocol {
-        refuse(answer, Code::InconsistentGroupProtocol);
-        return Ok(());
+        return refuse(answer, Code::InconsistentGroupProtocol);
     }
-    if request.group_id.is_empty() {
-        refuse(answer, Code::InvalidGroupId);
-        return Ok(());
-    }
-    if let Err(code) = access.group(Operation::Read, &request.group_id) {
-        refuse(answer, code);
-        return Ok(());
+    if let Err(code) = may_read(&access, &request.group_id) {
+        return refuse(answer, code);
     }
     broker.groups.run(&request.group_id.clone(), move |shard| match shard {
         Ok(shard) => shard.sync(&request, answer),
         Err(code) => refuse(answer, code),
     });
-    Ok(())
 }
 
-fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: HeartbeatRequest = request.read()?;
+pub(super) fn heartbeat(broker: &Arc<Broker>, from: Request<HeartbeatRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let respond = |answer: Responder, result: Result<(), Code>| {
-        answer.send(&HeartbeatResponse::default().with_error_code(number(result)));
+        answer.send(&HeartbeatResponse::default().with_error_code(error_code(result)));
     };
-    if request.group_id.is_empty() {
-        respond(answer, Err(Code::InvalidGroupId));
-        return Ok(());
-    }
-    if let Err(code) = access.group(Operation::Read, &request.group_id) {
-        respond(answer, Err(code));
-        return Ok(());
+    if let Err(code) = may_read(&access, &request.group_id) {
+        return respond(answer, Err(code));
     }
     broker.groups.run(&request.group_id.clone(), move |shard| {
         respond(answer, shard.and_then(|shard| shard.heartbeat(&request)));
     });
-    Ok(())
 }
 
-fn leave(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: LeaveGroupRequest = request.read()?;
-    let may_leave = match request.group_id.is_empty() {
-        true => Err(Code::InvalidGroupId),
-        false => access.group(Operation::Read, &request.group_id),
-    };
-    if let Err(code) = may_leave {
-        answer.send(&LeaveGroupResponse::default().with_error_code(code.code()));
-        return Ok(());
+pub(super) fn leave(broker: &Arc<Broker>, from: Request<LeaveGroupRequest>) {
+    let Request { body: request, access, answer, .. } = from;
+    if let Err(code) = may_read(&access, &request.group_id) {
+        return answer.send(&LeaveGroupResponse::default().with_error_code(code.code()));
     }
     let members = match answer.version() {
         ..3 => vec![MemberIdentity::default().with_member_id(request.member_id)],
@@ -140,28 +111,26 @@ fn leave(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<()
         }
         Err(code) => answer.send(&LeaveGroupResponse::default().with_error_code(code.code())),
     });
-    Ok(())
 }
 
 fn answer_leave(answer: Responder, members: Vec<MemberIdentity>, left: Vec<Result<(), Code>>) {
     let response = LeaveGroupResponse::default();
     if answer.version() < 3 {
         // These versions have one member, and no place for its own error.
-        let code = left.first().copied().map_or(0, number);
+        let code = left.first().copied().map_or(0, error_code);
         return answer.send(&response.with_error_code(code));
     }
     let members = members.into_iter().zip(left).map(|(member, left)| {
         MemberResponse::default()
             .with_member_id(member.member_id)
             .with_group_instance_id(member.group_instance_id)
-            .with_error_code(number(left))
+            .with_error_code(error_code(left))
     });
     answer.send(&response.with_members(members.collect()));
 }
 
-fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: DescribeGroupsRequest = request.read_asking()?;
+pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeGroupsRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let (version, is_asked) = (answer.version(), request.include_authorized_operations);
     let done = move |groups| answer.send(&DescribeGroupsResponse::default().with_groups(groups));
     for (id, slot) in gather(request.groups, done) {
@@ -177,7 +146,10 @@ fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result
             slot.set(group);
         });
     }
-    Ok(())
+}
+
+pub(super) fn not_found(group: &str) -> Refusal {
+    Refusal::new(Code::GroupIdNotFound, format!("Group {group} not found."))
 }
 
 fn described_in(
@@ -193,10 +165,7 @@ fn described_in(
             if version < MISSING_IS_AN_ERROR {
                 return missing;
             }
-            let message = format!("Group {} not found.", id.as_str());
-            return missing
-                .with_error_code(Code::GroupIdNotFound.code())
-                .with_error_message(Some(StrBytes::from_string(message)));
+            return refused!(missing, not_found(&id));
         }
         Err(code) => return missing.with_error_code(code.code()),
     };
@@ -206,9 +175,8 @@ fn described_in(
     group
 }
 
-fn list(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: ListGroupsRequest = request.read()?;
+pub(super) fn list(broker: &Arc<Broker>, from: Request<ListGroupsRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let version = answer.version();
     let listed = move |shard: Result<&mut crate::groups::ShardContext<'_>, Code>| {
         let mut groups = shard?.list(&request);
@@ -236,12 +204,11 @@ fn list(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(),
             Err(code) => response.with_error_code(code.code()),
         });
     });
-    Ok(())
 }
 
-fn delete(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let mut ids = request.read::<DeleteGroupsRequest>()?.groups_names;
+pub(super) fn delete(broker: &Arc<Broker>, from: Request<DeleteGroupsRequest>) {
+    let Request { body, access, answer, .. } = from;
+    let mut ids = body.groups_names;
     ids.sort();
     ids.dedup();
     let done = move |results| answer.send(&DeleteGroupsResponse::default().with_results(results));
@@ -251,7 +218,7 @@ fn delete(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(
         broker.groups.run(&id.clone(), move |shard| {
             let own = id.clone();
             let done = move |result| {
-                let result = DeletableGroupResult::default().with_error_code(number(result));
+                let result = DeletableGroupResult::default().with_error_code(error_code(result));
                 slot.set(result.with_group_id(own));
             };
             match may_delete.and(shard) {
@@ -270,9 +237,4 @@ fn delete(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(
             }
         });
     }
-    Ok(())
-}
-
-fn number(result: Result<(), Code>) -> i16 {
-    result.err().map_or(0, |code| code.code())
 }

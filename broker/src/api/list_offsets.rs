@@ -2,20 +2,19 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
 use crate::cluster::Replica;
 use crate::error::code_of;
-use crate::net::Responder;
 use crate::planted::{Bug, planted};
-use crate::security::{Access, Operation};
+use crate::security::Operation;
 use loglane::{Isolation, ListedOffset, OffsetQuery};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use loglane_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
-use loglane_protocol::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse};
+use loglane_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use std::sync::Arc;
 
 /// The version from which on offsets come with the epochs of their leaders. Earlier ones cannot be written with them.
@@ -25,22 +24,16 @@ const LATEST: i64 = -1;
 /// Earlier versions of ListOffsets do not know that an offset is not there yet.
 const KNOWS_LATER: i16 = 5;
 
-pub(super) const APIS: &[Api] =
-    &[Api::new::<ListOffsetsRequest>(ApiKey::ListOffsets, |broker, request, answer| {
-        let access = request.access(broker);
-        let request = request.read::<ListOffsetsRequest>()?;
-        let closed = broker.replicas.closed(request.topics.iter().map(|topic| {
-            (topic.name.as_str(), topic.partitions.iter().map(|asked| asked.partition_index))
-        }));
-        let (on, reads) = (Arc::clone(broker), reads(&request));
-        broker.replicas.when_open(closed, move || match reads {
-            true => {
-                Arc::clone(&on).disk.run(move || send(&on, &access, request, answer));
-            }
-            false => send(&on, &access, request, answer),
-        });
-        Ok(())
-    })];
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<ListOffsetsRequest>) {
+    let closed = broker.replicas.closed(from.body.topics.iter().map(|topic| {
+        (topic.name.as_str(), topic.partitions.iter().map(|asked| asked.partition_index))
+    }));
+    let on = Arc::clone(broker);
+    broker.replicas.when_open(closed, move || match reads(&from.body) {
+        true => Arc::clone(&on).disk.run(move || send(&on, from)),
+        false => send(&on, from),
+    });
+}
 
 /// Whether indexes and records have to be read: for offsets by time.
 fn reads(request: &ListOffsetsRequest) -> bool {
@@ -51,7 +44,8 @@ fn reads(request: &ListOffsetsRequest) -> bool {
     })
 }
 
-fn send(broker: &Broker, access: &Access, request: ListOffsetsRequest, answer: Responder) {
+fn send(broker: &Broker, from: Request<ListOffsetsRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let isolation = match request.isolation_level {
         0 => Isolation::HighWatermark,
         _ => Isolation::ReadCommitted,
@@ -59,7 +53,7 @@ fn send(broker: &Broker, access: &Access, request: ListOffsetsRequest, answer: R
     let (version, is_follower) = (answer.version(), request.replica_id.0 >= 0);
     let find = |topic: &str, asked: &ListOffsetsPartition| {
         let replica =
-            broker.replica_for(access, Operation::Describe, topic, asked.partition_index)?;
+            broker.replica_for(&access, Operation::Describe, topic, asked.partition_index)?;
         replica.leads(asked.current_leader_epoch)?;
         if is_follower && asked.timestamp == LATEST && !replica.is_sole() {
             return Ok(Some(end_of(&replica)));

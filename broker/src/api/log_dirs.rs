@@ -2,9 +2,10 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
 use crate::cluster::Dir;
+use crate::error::error_code;
 use crate::security::Operation;
 use crate::topics::Topic;
 use loglane_protocol::ResponseError as Code;
@@ -16,44 +17,34 @@ use loglane_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use loglane_protocol::messages::{
-    AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, ApiKey, DescribeLogDirsRequest,
+    AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, DescribeLogDirsRequest,
     DescribeLogDirsResponse,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-pub(super) const APIS: &[Api] = &[
-    Api::new::<DescribeLogDirsRequest>(ApiKey::DescribeLogDirs, |broker, request, answer| {
-        if let Err(code) = request.access(broker).cluster(Operation::Describe) {
-            answer.send(&DescribeLogDirsResponse::default().with_error_code(code.code()));
-            return Ok(());
-        }
-        let (broker, request) = (Arc::clone(broker), request.read()?);
-        Arc::clone(&broker).jobs.run(move || answer.send(&describe(&broker, request)));
-        Ok(())
-    }),
-    Api::new::<AlterReplicaLogDirsRequest>(
-        ApiKey::AlterReplicaLogDirs,
-        |broker, request, answer| {
-            let allowed = request.access(broker).cluster(Operation::Alter);
-            let (broker, request) = (Arc::clone(broker), request.read()?);
-            Arc::clone(&broker).jobs.run(move || answer.send(&place(&broker, allowed, request)));
-            Ok(())
-        },
-    ),
-];
 
 /// The data directory by the name that clients are told.
 fn told(dir: &Path) -> PathBuf {
     dir.canonicalize().unwrap_or_else(|_| dir.to_owned())
 }
 
-fn describe(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    let results = broker.replicas.dirs.iter().map(|dir| {
-        described(dir.engine.dir(), || topics_in(broker, dir, &request))
-            .with_is_cordoned(dir.is_cordoned)
+pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeLogDirsRequest>) {
+    let (on, response) = (Arc::clone(broker), DescribeLogDirsResponse::default());
+    if let Err(code) = from.access.cluster(Operation::Describe) {
+        return from.answer.send(&response.with_error_code(code.code()));
+    }
+    broker.jobs.run(move || {
+        let results = on.replicas.dirs.iter().map(|dir| {
+            described(dir.engine.dir(), || topics_in(&on, dir, &from.body))
+                .with_is_cordoned(dir.is_cordoned)
+        });
+        from.answer.send(&response.with_results(results.collect()));
     });
-    DescribeLogDirsResponse::default().with_results(results.collect())
+}
+
+pub(super) fn alter(broker: &Arc<Broker>, from: Request<AlterReplicaLogDirsRequest>) {
+    let (on, allowed) = (Arc::clone(broker), from.access.cluster(Operation::Alter));
+    broker.jobs.run(move || from.answer.send(&place(&on, allowed, from.body)));
 }
 
 /// The replicas that a directory has of the topics that are asked for, and how large they are.
@@ -136,10 +127,9 @@ fn place(
     });
     let results = topics.map(|(dir, topic)| {
         let partitions = topic.partitions.iter().map(|number| {
-            let result = one(&dir, &topic.name, *number);
             AlterReplicaLogDirPartitionResult::default()
                 .with_partition_index(*number)
-                .with_error_code(result.err().map_or(0, |code| code.code()))
+                .with_error_code(error_code(one(&dir, &topic.name, *number)))
         });
         let partitions = partitions.collect();
         AlterReplicaLogDirTopicResult::default()

@@ -4,12 +4,12 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Api, Request, operations};
+use super::requester;
+use super::{Request, operations};
 use crate::broker::Broker;
 use crate::cluster::Image;
 use crate::cluster::image::{Node, Partition};
 use crate::internal::is_internal;
-use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::topics::{Topic, check_name};
 use loglane_protocol::ResponseError as Code;
@@ -18,36 +18,29 @@ use loglane_protocol::messages::metadata_request::MetadataRequestTopic;
 use loglane_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
-use loglane_protocol::messages::{ApiKey, BrokerId, MetadataRequest, MetadataResponse, TopicName};
+use loglane_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-pub(super) const APIS: &[Api] =
-    &[Api::new::<MetadataRequest>(ApiKey::Metadata, |broker, request, answer| {
-        let asked = request.read_asking()?;
-        handle(broker, request, asked, answer);
-        Ok(())
-    })];
 
 /// From this version on clients learn that a leader does not have their listener.
 const HAS_LISTENERS: i16 = 6;
 
 /// Has the topics created that are missing, if they may be, and then answers.
-fn handle(broker: &Arc<Broker>, from: Request, request: MetadataRequest, answer: Responder) {
-    let (image, access) = (broker.image(), from.access(broker));
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<MetadataRequest>) {
+    let (image, request) = (broker.image(), &from.body);
     let may_create = broker.options.auto_create_topics && request.allow_auto_topic_creation;
     let is_missing = |asked: &&MetadataRequestTopic| {
-        may_create && matches!(find(&image, &access, asked, true), Err(Missing::ToBeMade))
+        may_create && matches!(find(&image, &from.access, asked, true), Err(Missing::ToBeMade))
     };
     let missing = request.topics.iter().flatten().filter(is_missing);
     let missing: Vec<TopicName> = missing.filter_map(|asked| asked.name.clone()).collect();
     if missing.is_empty() {
-        return respond(broker, &image, &from, request, &BTreeMap::new(), answer);
+        return respond(broker, &image, from, &BTreeMap::new());
     }
     let on = Arc::clone(broker);
     broker.jobs.run(move || {
-        let refused = on.controller.create_missing(missing, from.requester().as_ref());
-        respond(&on, &on.image(), &from, request, &refused.into_iter().collect(), answer);
+        let refused = on.controller.create_missing(missing, requester(&from.client).as_ref());
+        respond(&on, &on.image(), from, &refused.into_iter().collect());
     });
 }
 
@@ -55,12 +48,11 @@ fn handle(broker: &Arc<Broker>, from: Request, request: MetadataRequest, answer:
 fn respond(
     broker: &Broker,
     image: &Image,
-    from: &Request,
-    request: MetadataRequest,
+    from: Request<MetadataRequest>,
     refused: &BTreeMap<TopicName, Code>,
-    answer: Responder,
 ) {
-    let (access, listener) = (from.access(broker), &*from.client.endpoint.name);
+    let Request { body: request, access, client, answer, .. } = from;
+    let listener = &*client.endpoint.name;
     let may_create = broker.options.auto_create_topics && request.allow_auto_topic_creation;
     let version = answer.version();
     // Version 0 has no null: an empty list means all.

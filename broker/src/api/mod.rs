@@ -28,7 +28,6 @@ mod sasl;
 mod shares;
 mod streams_groups;
 mod transactions;
-mod unsupported;
 mod users;
 mod versions;
 mod write_txn_markers;
@@ -42,10 +41,8 @@ use crate::security::{Access, Direction, Form};
 use crate::shares::Session;
 use crate::sync::Mutex;
 use bytes::{Buf, Bytes};
-
-use dedup::Asking;
-use loglane_protocol::messages::{ApiKey, RequestHeader};
-use loglane_protocol::{Message, StrBytes, VersionRange};
+use loglane_protocol::messages::{self as kafka, ApiKey, RequestHeader};
+use loglane_protocol::{Message, ResponseError as Code, StrBytes, VersionRange};
 use std::sync::Arc;
 
 /// Who sends requests on a connection.
@@ -59,52 +56,34 @@ pub(crate) struct Sessions {
     shares: Mutex<Vec<Arc<Session>>>,
 }
 
-/// A request whose header was read.
-pub(crate) struct Request {
-    key: ApiKey,
-    pub(crate) version: i16,
-    /// What the client calls itself.
-    pub(crate) client_id: Option<StrBytes>,
-    pub(crate) client: Arc<Client>,
-    body: Bytes,
+/// A request with its sender, and the right to answer it (Kafka: `RequestChannel.Request`). Its body is bytes until it is read.
+struct Request<M = Bytes> {
+    body: M,
     /// With its header, as it came.
     whole: Bytes,
+    /// What the client may do.
+    access: Access,
+    /// What the client calls itself.
+    client_id: StrBytes,
+    client: Arc<Client>,
+    answer: Responder,
 }
 
 impl Request {
-    /// Counts bytes for the quotas of the client. It waits before its next requests if there are too many, and is told how
-    /// many milliseconds.
-    fn charge(&self, broker: &Broker, answer: &Responder) -> i32 {
-        let client_id = self.client_id.as_ref().map_or("", |id| id.as_str());
-        charge(broker, &self.client, client_id, Direction::Produce, self.body.len() as u64, answer)
-    }
-
-    /// What the client may do.
-    fn access(&self, broker: &Broker) -> Access {
-        let authorizer = broker.security.authorizer.as_ref();
-        Access::new(authorizer, self.client.login.user(), &self.client.host)
-    }
-
-    /// Who the client is, for a controller. `None` before its login.
-    fn requester(&self) -> Option<Requester> {
-        let (user, host) = (Arc::clone(self.client.login.user()?), Arc::clone(&self.client.host));
-        Some(Requester { user, host })
-    }
-
-    /// The message, whose byte strings share the request's memory.
-    fn read<M: Message>(&self) -> Result<M, Unreadable> {
-        let message = M::decode(&mut self.body.clone(), self.version);
-        message.map_err(|error| Unreadable(error.to_string()))
-    }
-
-    /// Reads a request for descriptions, without the repeats in its list.
-    fn read_asking<M: Asking>(&self) -> Result<M, Unreadable> {
-        let mut message: M = self.read()?;
-        message.drop_repeats();
-        Ok(message)
+    /// The byte strings of the message share the request's memory.
+    fn read<M: Message>(self) -> Result<Request<M>, Unreadable> {
+        let Request { mut body, whole, access, client_id, client, answer } = self;
+        let body = M::decode(&mut body, answer.version())?;
+        Ok(Request { body, whole, access, client_id, client, answer })
     }
 }
 
+/// Who a client is, for a controller. `None` before its login.
+fn requester(client: &Client) -> Option<Requester> {
+    Some(Requester { user: Arc::clone(client.login.user()?), host: Arc::clone(&client.host) })
+}
+
+/// Counts bytes for the quotas of a client. It waits before its next requests if there are too many, and is told how many milliseconds.
 fn charge(
     broker: &Broker,
     client: &Client,
@@ -128,15 +107,24 @@ struct Api {
     is_told: bool,
     /// The controller answers it, and may take fewer versions.
     is_of_controller: bool,
-    handle: fn(&Arc<Broker>, Request, Responder) -> Result<(), Unreadable>,
+    handle: Handle,
 }
 
+type Handle = fn(&Arc<Broker>, Request) -> Result<(), Unreadable>;
+
 impl Api {
-    const fn new<M: Message>(
+    const fn new(key: ApiKey, handle: Handle) -> Api {
+        Api { key, versions: key.versions(), is_told: true, is_of_controller: false, handle }
+    }
+
+    /// Does not compile unless the handler takes the requests of this API.
+    const fn of<M: loglane_protocol::Request>(
         key: ApiKey,
-        handle: fn(&Arc<Broker>, Request, Responder) -> Result<(), Unreadable>,
+        _: fn(&Arc<Broker>, Request<M>),
+        handle: Handle,
     ) -> Api {
-        Api { key, versions: M::VERSIONS, is_told: true, is_of_controller: false, handle }
+        assert!(key as i16 == M::KEY);
+        Api::new(key, handle)
     }
 
     /// Serves no later version, since what is new in them is not here.
@@ -149,39 +137,109 @@ impl Api {
     }
 }
 
-/// Every API that is served, by the file that serves it.
-const APIS: &[&[Api]] = &[
-    unsupported::APIS,
-    acls::APIS,
-    admin::APIS,
-    configs::APIS,
-    consumer_groups::APIS,
-    delete_records::APIS,
-    describe_cluster::APIS,
-    describe_producers::APIS,
-    describe_topic_partitions::APIS,
-    fetch::APIS,
-    find_coordinator::APIS,
-    groups::APIS,
-    list_offsets::APIS,
-    log_dirs::APIS,
-    metadata::APIS,
-    offset_for_leader_epoch::APIS,
-    offsets::APIS,
-    produce::APIS,
-    quotas::APIS,
-    sasl::APIS,
-    shares::APIS,
-    streams_groups::APIS,
-    transactions::APIS,
-    users::APIS,
-    versions::APIS,
-    write_txn_markers::APIS,
-];
-
-fn find(key: i16) -> Option<&'static Api> {
-    APIS.iter().copied().flatten().find(|api| api.key as i16 == key)
+/// An API whose handler gets its requests when they are read, and after an optional step.
+macro_rules! api {
+    ($key:ident, $handle:path $(, $step:ident)?) => {
+        Api::of(ApiKey::$key, $handle, |broker, request| {
+            request.read()$(.map(dedup::$step))?.map(|request| $handle(broker, request))
+        })
+    };
 }
+
+/// An API for something that this broker does not have: each request gets an error.
+macro_rules! unsupported {
+    ($key:ident, $response:ident, $code:ident) => {
+        Api::new(ApiKey::$key, |_, request| {
+            request.answer.send(&kafka::$response::default().with_error_code(Code::$code.code()));
+            Ok(())
+        })
+    };
+}
+
+/// Every API that is served, with its handler.
+#[rustfmt::skip]
+const APIS: &[Api] = &[
+    // From version 5 on a client may say which broker it expects here.
+    Api::new(ApiKey::ApiVersions, versions::handle).up_to(4),
+    api!(Produce, produce::handle),
+    api!(Fetch, fetch::handle),
+    api!(ListOffsets, list_offsets::handle),
+    api!(OffsetForLeaderEpoch, offset_for_leader_epoch::handle),
+    api!(DeleteRecords, delete_records::handle),
+    api!(DescribeProducers, describe_producers::handle, drop_repeats),
+    api!(Metadata, metadata::handle, drop_repeats),
+    api!(DescribeTopicPartitions, describe_topic_partitions::handle),
+    api!(DescribeCluster, describe_cluster::handle),
+    api!(FindCoordinator, find_coordinator::handle),
+    api!(DescribeConfigs, configs::describe, drop_repeats),
+    api!(ListConfigResources, configs::list),
+    api!(DescribeLogDirs, log_dirs::describe),
+    api!(AlterReplicaLogDirs, log_dirs::alter),
+    api!(SaslHandshake, sasl::choose),
+    api!(SaslAuthenticate, sasl::authenticate),
+    api!(DescribeAcls, acls::describe),
+    api!(DescribeClientQuotas, quotas::describe),
+    api!(DescribeUserScramCredentials, users::describe),
+    api!(JoinGroup, groups::join),
+    api!(SyncGroup, groups::sync),
+    api!(Heartbeat, groups::heartbeat),
+    api!(LeaveGroup, groups::leave),
+    api!(DescribeGroups, groups::describe, drop_repeats),
+    api!(ListGroups, groups::list),
+    api!(DeleteGroups, groups::delete),
+    api!(ConsumerGroupHeartbeat, consumer_groups::heartbeat),
+    api!(ConsumerGroupDescribe, consumer_groups::describe, drop_repeats),
+    api!(StreamsGroupHeartbeat, streams_groups::heartbeat),
+    api!(StreamsGroupDescribe, streams_groups::describe, drop_repeats),
+    api!(OffsetCommit, offsets::commit::handle),
+    api!(OffsetFetch, offsets::fetch::handle, drop_repeats),
+    api!(OffsetDelete, offsets::delete::handle),
+    // Version 6 has ids of topics.
+    api!(TxnOffsetCommit, offsets::transactional::handle).up_to(5),
+    api!(InitProducerId, transactions::init_producer_id),
+    api!(AddPartitionsToTxn, transactions::add::add_partitions),
+    api!(AddOffsetsToTxn, transactions::add_offsets),
+    api!(EndTxn, transactions::end),
+    api!(DescribeTransactions, transactions::describe::describe, drop_repeats),
+    api!(ListTransactions, transactions::describe::list),
+    api!(WriteTxnMarkers, write_txn_markers::handle),
+    api!(ShareGroupHeartbeat, shares::heartbeat),
+    api!(ShareGroupDescribe, shares::describe, drop_repeats),
+    api!(ShareFetch, shares::fetch::handle),
+    api!(ShareAcknowledge, shares::verdicts::handle),
+    api!(DescribeShareGroupOffsets, shares::offsets::describe, drop_repeats),
+    api!(AlterShareGroupOffsets, shares::offsets::alter),
+    api!(DeleteShareGroupOffsets, shares::offsets::delete),
+    api!(InitializeShareGroupState, shares::persist::<kafka::InitializeShareGroupStateRequest>),
+    api!(ReadShareGroupState, shares::persist::<kafka::ReadShareGroupStateRequest>),
+    api!(WriteShareGroupState, shares::persist::<kafka::WriteShareGroupStateRequest>),
+    api!(DeleteShareGroupState, shares::persist::<kafka::DeleteShareGroupStateRequest>),
+    api!(ReadShareGroupStateSummary, shares::persist::<kafka::ReadShareGroupStateSummaryRequest>),
+    admin::api::<kafka::AddRaftVoterRequest>(ApiKey::AddRaftVoter),
+    admin::api::<kafka::AlterClientQuotasRequest>(ApiKey::AlterClientQuotas),
+    admin::api::<kafka::AlterConfigsRequest>(ApiKey::AlterConfigs),
+    admin::api::<kafka::AlterPartitionReassignmentsRequest>(ApiKey::AlterPartitionReassignments),
+    admin::api::<kafka::AlterUserScramCredentialsRequest>(ApiKey::AlterUserScramCredentials),
+    admin::api::<kafka::CreateAclsRequest>(ApiKey::CreateAcls),
+    admin::api::<kafka::CreatePartitionsRequest>(ApiKey::CreatePartitions),
+    admin::api::<kafka::CreateTopicsRequest>(ApiKey::CreateTopics),
+    admin::api::<kafka::DeleteAclsRequest>(ApiKey::DeleteAcls),
+    admin::api::<kafka::DeleteTopicsRequest>(ApiKey::DeleteTopics),
+    admin::api::<kafka::DescribeQuorumRequest>(ApiKey::DescribeQuorum),
+    admin::api::<kafka::ElectLeadersRequest>(ApiKey::ElectLeaders),
+    admin::api::<kafka::IncrementalAlterConfigsRequest>(ApiKey::IncrementalAlterConfigs),
+    admin::api::<kafka::ListPartitionReassignmentsRequest>(ApiKey::ListPartitionReassignments),
+    admin::api::<kafka::RemoveRaftVoterRequest>(ApiKey::RemoveRaftVoter),
+    admin::api::<kafka::UnregisterBrokerRequest>(ApiKey::UnregisterBroker),
+    admin::api::<kafka::UpdateFeaturesRequest>(ApiKey::UpdateFeatures),
+    // These are the answers of a Kafka in which the feature is switched off.
+    unsupported!(CreateDelegationToken, CreateDelegationTokenResponse, DelegationTokenRequestNotAllowed),
+    unsupported!(RenewDelegationToken, RenewDelegationTokenResponse, DelegationTokenRequestNotAllowed),
+    unsupported!(ExpireDelegationToken, ExpireDelegationTokenResponse, DelegationTokenRequestNotAllowed),
+    unsupported!(DescribeDelegationToken, DescribeDelegationTokenResponse, DelegationTokenRequestNotAllowed),
+    unsupported!(GetTelemetrySubscriptions, GetTelemetrySubscriptionsResponse, UnsupportedVersion).untold(),
+    unsupported!(PushTelemetry, PushTelemetryResponse, UnsupportedVersion).untold(),
+];
 
 /// Requests whose answers grow with what the broker has. Those of fetches do not: their records stay in files.
 const ANSWERS_MUCH: [ApiKey; 19] = [
@@ -255,20 +313,17 @@ fn handle(broker: &Arc<Broker>, client: &Arc<Client>, request: Bytes, answer: Re
     }
     let answer = answer.to(key, correlation_id, version);
     answer.outbox().traffic.request(key, request.len() + 4);
-    let Some(api) =
-        find(key).filter(|api| (api.versions.min..=api.versions.max).contains(&version))
+    let Some(api) = APIS.iter().find(|api| api.key as i16 == key && api.versions.contains(version))
     else {
         return versions::refuse(broker, key, version, client, answer);
     };
     let (mut body, whole) = (request.clone(), request);
     let header = RequestHeader::decode(&mut body, api.key.request_header_version(version));
-    let done = header.map_err(|error| Unreadable(error.to_string())).and_then(|header| {
-        let (client, client_id) = (Arc::clone(client), header.client_id);
-        (api.handle)(
-            broker,
-            Request { key: api.key, version, client_id, client, body, whole },
-            answer,
-        )
+    let done = header.map_err(Unreadable::from).and_then(|header| {
+        let access =
+            Access::new(broker.security.authorizer.as_ref(), client.login.user(), &client.host);
+        let (client, client_id) = (Arc::clone(client), header.client_id.unwrap_or_default());
+        (api.handle)(broker, Request { body, whole, access, client_id, client, answer })
     });
     if let Err(Unreadable(reason)) = done {
         tracing::warn!(client = %client.host, api = ?api.key, version, reason, "cannot read a request");
@@ -281,11 +336,11 @@ mod tests {
 
     #[test]
     fn every_api_has_one_place() {
-        let keys = APIS.iter().copied().flatten().map(|api| api.key as i16);
+        let keys = APIS.iter().map(|api| api.key as i16);
         let mut keys: Vec<i16> = keys.collect();
         keys.sort_unstable();
         let all = keys.len();
         keys.dedup();
-        assert_eq!(keys.len(), all, "two files serve an API: {keys:?}");
+        assert_eq!(keys.len(), all, "an API has two handlers: {keys:?}");
     }
 }

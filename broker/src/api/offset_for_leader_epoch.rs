@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
 use crate::security::{Access, Operation};
 use loglane::LeaderEpoch;
@@ -10,30 +10,24 @@ use loglane_protocol::messages::offset_for_leader_epoch_request::OffsetForLeader
 use loglane_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
 };
-use loglane_protocol::messages::{
-    ApiKey, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
-};
+use loglane_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use std::sync::Arc;
 
-pub(super) const APIS: &[Api] = &[Api::new::<OffsetForLeaderEpochRequest>(
-    ApiKey::OffsetForLeaderEpoch,
-    |broker, request, answer| {
-        let (on, access) = (Arc::clone(broker), request.access(broker));
-        let request = request.read::<OffsetForLeaderEpochRequest>()?;
-        let closed = broker.replicas.closed(request.topics.iter().map(|topic| {
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<OffsetForLeaderEpochRequest>) {
+    let (on, Request { body: request, access, answer, .. }) = (Arc::clone(broker), from);
+    let closed =
+        broker.replicas.closed(request.topics.iter().map(|topic| {
             (topic.topic.as_str(), topic.partitions.iter().map(|asked| asked.partition))
         }));
-        broker.replicas.when_open(closed, move || {
-            let topics = request.topics.into_iter().map(|topic| {
-                let asked = topic.partitions.iter();
-                let ends = asked.map(|asked| end_of(&on, &access, &topic.topic, asked)).collect();
-                OffsetForLeaderTopicResult::default().with_topic(topic.topic).with_partitions(ends)
-            });
-            answer.send(&OffsetForLeaderEpochResponse::default().with_topics(topics.collect()));
+    broker.replicas.when_open(closed, move || {
+        let topics = request.topics.into_iter().map(|topic| {
+            let asked = topic.partitions.iter();
+            let ends = asked.map(|asked| end_of(&on, &access, &topic.topic, asked)).collect();
+            OffsetForLeaderTopicResult::default().with_topic(topic.topic).with_partitions(ends)
         });
-        Ok(())
-    },
-)];
+        answer.send(&OffsetForLeaderEpochResponse::default().with_topics(topics.collect()));
+    });
+}
 
 fn end_of(
     broker: &Broker,

@@ -6,7 +6,8 @@
 mod refused;
 mod transactional;
 
-use super::{Api, Request};
+use super::Request;
+use super::charge;
 use crate::broker::Broker;
 use crate::cluster::Replica;
 use crate::error::code_of;
@@ -14,7 +15,8 @@ use crate::leader::{Leader, Uncommitted};
 use crate::net::Responder;
 use crate::planted::{Bug, planted};
 use crate::runtime;
-use crate::security::{Access, Operation};
+use crate::security::Direction;
+use crate::security::Operation;
 use crate::sync::Mutex;
 use crate::topics::{Topic, TopicKey};
 use bytes::Bytes;
@@ -25,27 +27,13 @@ use loglane_protocol::messages::produce_request::PartitionProduceData;
 use loglane_protocol::messages::produce_response::{
     PartitionProduceResponse, TopicProduceResponse,
 };
-use loglane_protocol::messages::{ApiKey, ProduceRequest, ProduceResponse, TransactionalId};
+use loglane_protocol::messages::{ProduceRequest, ProduceResponse, TransactionalId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-pub(super) const APIS: &[Api] =
-    &[Api::new::<ProduceRequest>(ApiKey::Produce, |broker, request, answer| {
-        let throttle_ms = request.charge(broker, &answer);
-        let may_be_internal = may_be_internal(&request);
-        let access = request.access(broker);
-        handle(broker, &access, request.read()?, may_be_internal, throttle_ms, answer);
-        Ok(())
-    })];
-
-/// The client id of those who may write to the topics of coordinators.
+/// The client id of those who may write to the topics of coordinators, as with Kafka: its tools mend what coordinators have stored.
 const ADMIN_CLIENT: &str = "__admin_client";
-
-/// As with Kafka, and with the same right as for any topic: its tools mend what coordinators have stored.
-fn may_be_internal(request: &Request) -> bool {
-    request.client_id.as_deref() == Some(ADMIN_CLIENT)
-}
 
 /// Producers that want the whole ISR to have their records.
 const ACKS_ALL: i16 = -1;
@@ -71,26 +59,20 @@ struct PendingProduce {
     throttle_ms: i32,
 }
 
-fn handle(
-    broker: &Arc<Broker>,
-    access: &Access,
-    request: ProduceRequest,
-    may_be_internal: bool,
-    throttle_ms: i32,
-    answer: Responder,
-) {
-    let acks_are_known = acks_are_known(&request);
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<ProduceRequest>) {
+    let Request { body: request, whole, access, client_id, client, answer, .. } = from;
+    let throttle_ms =
+        charge(broker, &client, &client_id, Direction::Produce, whole.len() as u64, &answer);
+    let may_be_internal = client_id.as_str() == ADMIN_CLIENT;
+    let acks_are_known = matches!(request.acks, -1..=1);
     let version = answer.version();
     let pending_produce = PendingProduce::new(&request, throttle_ms, answer);
     let id = request.transactional_id.as_ref();
     let id = id.filter(|id| access.transactional_id(Operation::Write, id).is_ok());
     let mut of_transaction = Vec::new();
     for (topic_at, topic) in request.topic_data.into_iter().enumerate() {
-        let found = broker.topics.find_allowed(
-            access,
-            Operation::Write,
-            TopicKey::of(&topic.name, topic.topic_id),
-        );
+        let key = TopicKey::of(&topic.name, topic.topic_id);
+        let found = broker.topics.find_allowed(&access, Operation::Write, key);
         let hosted = found.as_ref().map(|topic| (topic, broker.replicas.of(topic)));
         for (at, data) in topic.partition_data.into_iter().enumerate() {
             let place = (topic_at, at);
@@ -274,10 +256,6 @@ fn response_of(index: i32) -> PartitionProduceResponse {
         .with_base_offset(-1)
         .with_log_append_time_ms(-1)
         .with_log_start_offset(-1)
-}
-
-fn acks_are_known(request: &ProduceRequest) -> bool {
-    matches!(request.acks, -1..=1)
 }
 
 impl PendingProduce {

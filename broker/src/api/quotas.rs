@@ -2,41 +2,32 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
 use crate::controller::resources::refuse;
 use crate::error::Refused;
+use crate::error::refused;
 use crate::security::{CLIENT_ID, Entity, IP, Operation, USER, Values};
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::describe_client_quotas_request::ComponentData;
 use loglane_protocol::messages::describe_client_quotas_response as described;
-use loglane_protocol::messages::{
-    ApiKey, DescribeClientQuotasRequest, DescribeClientQuotasResponse,
-};
+use loglane_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use std::collections::BTreeSet;
-
-pub(super) const APIS: &[Api] = &[Api::new::<DescribeClientQuotasRequest>(
-    ApiKey::DescribeClientQuotas,
-    |broker, request, answer| {
-        let allowed = request.access(broker).cluster(Operation::DescribeConfigs);
-        let request = request.read()?;
-        let found = allowed.map_err(|code| (code, None)).and_then(|()| find(broker, &request));
-        let response = DescribeClientQuotasResponse::default();
-        answer.send(&match found {
-            Ok(entries) => response.with_error_message(None).with_entries(Some(entries)),
-            Err((code, message)) => response
-                .with_error_code(code.code())
-                .with_error_message(message.map(StrBytes::from_string))
-                .with_entries(None),
-        });
-        Ok(())
-    },
-)];
+use std::sync::Arc;
 
 /// What is asked of an entity, with Kafka's numbers.
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
+
+pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeClientQuotasRequest>) {
+    let allowed = from.access.cluster(Operation::DescribeConfigs).map_err(|code| (code, None));
+    let response = DescribeClientQuotasResponse::default();
+    from.answer.send(&match allowed.and_then(|()| find(broker, &from.body)) {
+        Ok(entries) => response.with_error_message(None).with_entries(Some(entries)),
+        Err(why) => refused!(response.with_entries(None), why),
+    });
+}
 
 fn find(
     broker: &Broker,

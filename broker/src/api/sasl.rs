@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Api, Client, Request, Unreadable};
+use super::{Client, Request};
 use crate::broker::Broker;
 use crate::net::Responder;
 use crate::security::{Form, Refusal, Reply};
@@ -15,50 +15,41 @@ use loglane_protocol::messages::{
 };
 use std::sync::Arc;
 
-pub(super) const APIS: &[Api] = &[
-    Api::new::<SaslHandshakeRequest>(ApiKey::SaslHandshake, choose),
-    Api::new::<SaslAuthenticateRequest>(ApiKey::SaslAuthenticate, authenticate),
-];
-
 /// Whether a client may send this before it has logged in.
 pub(super) fn comes_first(key: i16) -> bool {
-    APIS.iter().any(|api| api.key as i16 == key) || key == ApiKey::ApiVersions as i16
+    [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate]
+        .map(|api| api as i16)
+        .contains(&key)
 }
 
-fn choose(_: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let asked: SaslHandshakeRequest = request.read()?;
-    let offered = &request.client.endpoint.security.mechanisms;
+pub(super) fn choose(_: &Arc<Broker>, from: Request<SaslHandshakeRequest>) {
+    let Request { body: asked, client, answer, .. } = from;
+    let offered = &client.endpoint.security.mechanisms;
     let names = offered.iter().map(|mechanism| StrBytes::from_static_str(mechanism.name()));
     let response = SaslHandshakeResponse::default().with_mechanisms(names.collect());
-    let form = if request.version == 0 { Form::Bare } else { Form::Request };
-    match request.client.login.choose(&asked.mechanism, form, offered) {
+    let form = if answer.version() == 0 { Form::Bare } else { Form::Request };
+    match client.login.choose(&asked.mechanism, form, offered) {
         Ok(()) => answer.send(&response),
         Err(Code::UnsupportedSaslMechanism) => {
             let mechanism = asked.mechanism.as_str();
-            refused(&request.client, &format!("the mechanism {mechanism:?} is not offered"));
+            refused(&client, &format!("the mechanism {mechanism:?} is not offered"));
             answer.send_last(&response.with_error_code(Code::UnsupportedSaslMechanism.code()));
         }
         Err(code) => {
             answer.send(&SaslHandshakeResponse::default().with_error_code(code.code()));
         }
     }
-    Ok(())
 }
 
-fn authenticate(
-    broker: &Arc<Broker>,
-    request: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let token = request.read::<SaslAuthenticateRequest>()?.auth_bytes;
+pub(super) fn authenticate(broker: &Arc<Broker>, from: Request<SaslAuthenticateRequest>) {
+    let Request { body, client, answer, .. } = from;
     let response = SaslAuthenticateResponse::default();
-    if request.client.login.form() != Some(Form::Request) {
+    if client.login.form() != Some(Form::Request) {
         let message = "SaslAuthenticate request received without a handshake, or after the login";
         let response = response.with_error_code(Code::IllegalSaslState.code());
-        answer.send(&response.with_error_message(Some(StrBytes::from_static_str(message))));
-        return Ok(());
+        return answer.send(&response.with_error_message(Some(StrBytes::from_static_str(message))));
     }
-    go_on(broker, &request.client, token, answer, |answer, result| match result {
+    go_on(broker, &client, body.auth_bytes, answer, |answer, result| match result {
         Ok(reply) => {
             let session_ms = i64::try_from(reply.session.as_millis()).unwrap_or(i64::MAX);
             let response = response.with_error_message(None).with_auth_bytes(reply.token.into());
@@ -70,7 +61,6 @@ fn authenticate(
             answer.send_last(&response.with_error_message(Some(message)));
         }
     });
-    Ok(())
 }
 
 /// A message of the mechanism without a header, as clients send it behind version 0 of SaslHandshake. An error has no message: the

@@ -2,10 +2,12 @@
 
 #![forbid(unsafe_code)]
 
+use super::groups::not_found;
 use super::protocols::Protocol;
-use super::{Api, Request, Unreadable, operations};
+use super::{Request, operations};
 use crate::broker::Broker;
 use crate::controller::Requester;
+use crate::error::refused;
 use crate::gather::gather;
 use crate::groups::Refusal;
 use crate::internal::is_internal;
@@ -17,36 +19,25 @@ use loglane_protocol::StrBytes;
 use loglane_protocol::messages::create_topics_request::CreatableTopic;
 use loglane_protocol::messages::streams_group_describe_response::DescribedGroup;
 use loglane_protocol::messages::{
-    ApiKey, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
-    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+    StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, StreamsGroupHeartbeatRequest,
+    StreamsGroupHeartbeatResponse,
 };
 use std::sync::Arc;
-
-pub(super) const APIS: &[Api] = &[
-    Api::new::<StreamsGroupHeartbeatRequest>(ApiKey::StreamsGroupHeartbeat, heartbeat),
-    Api::new::<StreamsGroupDescribeRequest>(ApiKey::StreamsGroupDescribe, describe),
-];
 
 /// The status of an application whose topics are being made.
 const MISSING_TOPICS: i8 = 3;
 /// The status of a description that there is none of.
 const NOT_STORED: i8 = 1;
 
-fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let body: StreamsGroupHeartbeatRequest = request.read()?;
-    if !Protocol::Streams.is_on(broker) {
-        respond(answer, Err(Code::UnsupportedVersion.into()));
-        return Ok(());
+pub(super) fn heartbeat(broker: &Arc<Broker>, from: Request<StreamsGroupHeartbeatRequest>) {
+    let Request { body, access, client_id, client, answer, .. } = from;
+    let checked = Protocol::Streams.check(broker).map_err(Refusal::from);
+    if let Err(refusal) =
+        checked.and_then(|()| may_read(&access, &body)).and_then(|()| check(&body))
+    {
+        return respond(answer, Err(refusal));
     }
-    let access = request.access(broker);
-    let checked = may_read(&access, &body).and_then(|()| check(&body));
-    if let Err(refusal) = checked {
-        respond(answer, Err(refusal));
-        return Ok(());
-    }
-    let requester = request.requester();
-    let client_id = request.client_id.unwrap_or_default();
-    let (client, broker) = (request.client, Arc::clone(broker));
+    let (requester, broker) = (super::requester(&client), Arc::clone(broker));
     Arc::clone(&broker).groups.run(&body.group_id.clone(), move |shard| {
         let shard = match shard {
             Ok(shard) => shard,
@@ -62,7 +53,6 @@ fn heartbeat(broker: &Arc<Broker>, request: Request, answer: Responder) -> Resul
             beaten => respond(answer, beaten.map(|(response, _)| response)),
         });
     });
-    Ok(())
 }
 
 fn respond(answer: Responder, mut result: Result<StreamsGroupHeartbeatResponse, Refusal>) {
@@ -70,11 +60,9 @@ fn respond(answer: Responder, mut result: Result<StreamsGroupHeartbeatResponse, 
     if let (0, Ok(response)) = (answer.version(), &mut result) {
         response.task_offset_interval_ms = 0;
     }
-    answer.send(&result.unwrap_or_else(|refusal| {
-        StreamsGroupHeartbeatResponse::default()
-            .with_error_code(refusal.code.code())
-            .with_error_message(refusal.into_message())
-    }));
+    answer.send(
+        &result.unwrap_or_else(|why| refused!(StreamsGroupHeartbeatResponse::default(), why)),
+    );
 }
 
 /// Makes the topics of an application. The member is told of those that cannot be made, and asks again with its next heartbeat.
@@ -187,45 +175,26 @@ fn knows_topics(access: &Access, group: &DescribedGroup) -> Result<(), Code> {
     topics.try_for_each(|name| access.topic(Operation::Describe, name))
 }
 
-fn describe(broker: &Arc<Broker>, request: Request, answer: Responder) -> Result<(), Unreadable> {
-    let (access, version) = (request.access(broker), request.version);
-    let request: StreamsGroupDescribeRequest = request.read_asking()?;
-    let done = |all| answer.send(&StreamsGroupDescribeResponse::default().with_groups(all));
-    let is_asked = request.include_authorized_operations;
-    let is_on = Protocol::Streams.is_on(broker).then_some(()).ok_or(Code::UnsupportedVersion);
-    // Kafka has descriptions of topologies by a plugin alone.
+pub(super) fn describe(broker: &Arc<Broker>, from: Request<StreamsGroupDescribeRequest>) {
+    let Request { body: request, access, answer, .. } = from;
+    // Kafka has descriptions of topologies by a plugin alone. Version 0 cannot ask for one.
     let description = if request.include_topology_description { NOT_STORED } else { 0 };
+    let done = |all| answer.send(&StreamsGroupDescribeResponse::default().with_groups(all));
     for (id, slot) in gather(request.group_ids, done) {
+        let allowed = Protocol::Streams.check(broker).and(access.group(Operation::Describe, &id));
         let access = access.clone();
         broker.groups.run(&id.clone(), move |shard| {
-            let may_know = is_on.and(access.group(Operation::Describe, &id));
-            let found = may_know.and(shard).map(|shard| shard.describe_streams(&id));
-            let missing = DescribedGroup::default().with_group_id(id.clone());
-            let refuse = |code: Code, message: Option<String>| {
-                let refused = missing.with_error_code(code.code());
-                refused.with_error_message(message.map(StrBytes::from_string))
-            };
-            slot.set(match found {
-                Ok(Some(group)) => match knows_topics(&access, &group) {
-                    Ok(()) => {
-                        let operations = operations::of_group(&access, &id, is_asked);
-                        let group = group.with_authorized_operations(operations);
-                        match version {
-                            0 => group,
-                            _ => group.with_topology_description_status(description),
-                        }
-                    }
-                    Err(code) => {
-                        refuse(code, Some("the group uses a topic that you may not see".into()))
-                    }
-                },
-                Ok(None) => {
-                    let message = format!("Group {} not found.", id.as_str());
-                    refuse(Code::GroupIdNotFound, Some(message))
-                }
-                Err(code) => refuse(code, None),
+            let found = allowed.and(shard).map_err(Refusal::from).and_then(|shard| {
+                let group = shard.describe_streams(&id).ok_or_else(|| not_found(&id))?;
+                let unseen =
+                    |code| Refusal::new(code, "the group uses a topic that you may not see");
+                knows_topics(&access, &group).map_err(unseen)?;
+                let group = group.with_topology_description_status(description);
+                let is_asked = request.include_authorized_operations;
+                Ok(group.with_authorized_operations(operations::of_group(&access, &id, is_asked)))
             });
+            let missing = DescribedGroup::default().with_group_id(id);
+            slot.set(found.unwrap_or_else(|why| refused!(missing, why)));
         });
     }
-    Ok(())
 }

@@ -2,51 +2,19 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
-use crate::net::Responder;
-use crate::security::{Access, Operation};
+use crate::security::Operation;
 use crate::transactions::{EPOCH_FOR_EACH, Producer, Transaction, new_producer_id, offsets_of};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::{
-    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest, ApiKey,
-    DescribeTransactionsRequest, EndTxnRequest, EndTxnResponse, InitProducerIdRequest,
-    InitProducerIdResponse, ListTransactionsRequest,
+    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, EndTxnRequest, EndTxnResponse,
+    InitProducerIdRequest, InitProducerIdResponse,
 };
 use std::sync::Arc;
 
-mod add;
-mod describe;
-
-pub(super) const APIS: &[Api] = &[
-    Api::new::<InitProducerIdRequest>(ApiKey::InitProducerId, |broker, request, answer| {
-        init_producer_id(broker, &request.access(broker), &request.read()?, answer);
-        Ok(())
-    }),
-    Api::new::<AddPartitionsToTxnRequest>(ApiKey::AddPartitionsToTxn, |broker, request, answer| {
-        add::add_partitions(broker, &request.access(broker), request.read()?, answer);
-        Ok(())
-    }),
-    Api::new::<AddOffsetsToTxnRequest>(ApiKey::AddOffsetsToTxn, |broker, request, answer| {
-        add_offsets(broker, &request.access(broker), &request.read()?, answer);
-        Ok(())
-    }),
-    Api::new::<EndTxnRequest>(ApiKey::EndTxn, |broker, request, answer| {
-        end(broker, &request.access(broker), &request.read()?, answer);
-        Ok(())
-    }),
-    Api::new::<DescribeTransactionsRequest>(
-        ApiKey::DescribeTransactions,
-        |broker, request, answer| {
-            describe::describe(broker, request.access(broker), request.read_asking()?, answer);
-            Ok(())
-        },
-    ),
-    Api::new::<ListTransactionsRequest>(ApiKey::ListTransactions, |broker, request, answer| {
-        describe::list(broker, request.access(broker), request.read()?, answer);
-        Ok(())
-    }),
-];
+pub(super) mod add;
+pub(super) mod describe;
 
 /// Older clients do not know the code for a producer that is fenced.
 fn code_for(code: Code, version: i16, knows_fenced_from: i16) -> i16 {
@@ -56,12 +24,8 @@ fn code_for(code: Code, version: i16, knows_fenced_from: i16) -> i16 {
     }
 }
 
-fn init_producer_id(
-    broker: &Arc<Broker>,
-    access: &Access,
-    request: &InitProducerIdRequest,
-    answer: Responder,
-) {
+pub(super) fn init_producer_id(broker: &Arc<Broker>, from: Request<InitProducerIdRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let version = answer.version();
     let reply = move |initialised: Result<Producer, Code>| {
         let response = InitProducerIdResponse::default();
@@ -102,12 +66,8 @@ fn init_producer_id(
     }
 }
 
-fn add_offsets(
-    broker: &Arc<Broker>,
-    access: &Access,
-    request: &AddOffsetsToTxnRequest,
-    answer: Responder,
-) {
+pub(super) fn add_offsets(broker: &Arc<Broker>, from: Request<AddOffsetsToTxnRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let may_add = access
         .transactional_id(Operation::Write, &request.transactional_id)
         .and_then(|()| access.group(Operation::Read, &request.group_id));
@@ -125,7 +85,8 @@ fn add_offsets(
     broker.transactions.enter(id, producer, partitions, Some(0), then);
 }
 
-fn end(broker: &Arc<Broker>, access: &Access, request: &EndTxnRequest, answer: Responder) {
+pub(super) fn end(broker: &Arc<Broker>, from: Request<EndTxnRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     if let Err(code) = access.transactional_id(Operation::Write, &request.transactional_id) {
         return answer.send(&EndTxnResponse::default().with_error_code(code.code()));
     }

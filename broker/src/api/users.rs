@@ -2,36 +2,24 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
+use super::Request;
 use crate::broker::Broker;
-use crate::net::Responder;
+use crate::error::refused;
 use crate::security::users::{MECHANISMS, unreadable};
-use crate::security::{Access, Credentials, Operation};
+use crate::security::{Credentials, Operation};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
 };
 use loglane_protocol::messages::{
-    ApiKey, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub(super) const APIS: &[Api] = &[Api::new::<DescribeUserScramCredentialsRequest>(
-    ApiKey::DescribeUserScramCredentials,
-    |broker, request, answer| {
-        describe(broker, &request.access(broker), request.read()?, answer);
-        Ok(())
-    },
-)];
-
-fn describe(
-    broker: &Arc<Broker>,
-    access: &Access,
-    request: DescribeUserScramCredentialsRequest,
-    answer: Responder,
-) {
+pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeUserScramCredentialsRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     if let Err(code) = access.cluster(Operation::Describe) {
         let response = DescribeUserScramCredentialsResponse::default();
         return answer.send(&response.with_error_code(code.code()));
@@ -41,12 +29,7 @@ fn describe(
         let response = DescribeUserScramCredentialsResponse::default().with_error_message(None);
         let users = match broker.security.users.all() {
             Ok(users) => users,
-            Err(error) => {
-                let (code, message) = unreadable(&error);
-                let response = response.with_error_code(code.code());
-                return answer
-                    .send(&response.with_error_message(message.map(StrBytes::from_string)));
-            }
+            Err(error) => return answer.send(&refused!(response, unreadable(&error))),
         };
         // How often each is asked for.
         let mut asked: BTreeMap<String, u32> = BTreeMap::new();
@@ -83,8 +66,7 @@ fn described(
     let result =
         DescribeUserScramCredentialsResult::default().with_user(StrBytes::from_string(name));
     if let Some((code, message)) = refused {
-        let message = Some(StrBytes::from_string(message));
-        return result.with_error_code(code.code()).with_error_message(message);
+        return refused!(result, (code, Some(message)));
     }
     let infos = MECHANISMS.iter().filter_map(|(number, mechanism)| {
         let credential = user?.get(mechanism)?;

@@ -2,7 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Api, Client};
+use super::Client;
+use super::{Request, Unreadable};
 use crate::broker::Broker;
 use crate::net::Responder;
 use loglane_protocol::ResponseError as Code;
@@ -10,21 +11,20 @@ use loglane_protocol::StrBytes;
 use loglane_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
-use loglane_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
+use loglane_protocol::messages::{ApiKey, ApiVersionsResponse};
+use std::sync::Arc;
 
-pub(super) const APIS: &[Api] =
-    &[Api::new::<ApiVersionsRequest>(ApiKey::ApiVersions, |broker, _, answer| {
-        let response = all(broker, answer.version());
-        answer.send(&response);
-        Ok(())
-    })
-    // From version 5 on a client may say which broker it expects here.
-    .up_to(4)];
+/// The request is not read, since nothing in it changes the response.
+pub(super) fn handle(broker: &Arc<Broker>, request: Request) -> Result<(), Unreadable> {
+    let response = all(broker, request.answer.version());
+    request.answer.send(&response);
+    Ok(())
+}
 
 /// The versions of APIs; the features that the broker can have, with the lowest and the highest level of each; and those that the cluster has,
 /// behind a number that grows when they change.
 fn all(broker: &Broker, version: i16) -> ApiVersionsResponse {
-    let apis = super::APIS.iter().copied().flatten().filter(|api| api.is_told);
+    let apis = super::APIS.iter().filter(|api| api.is_told);
     let mut apis: Vec<_> = apis
         .filter_map(|api| match api.is_of_controller {
             true => Some((api.key, broker.controller.versions(api.key, api.versions)?)),

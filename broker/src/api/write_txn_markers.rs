@@ -2,12 +2,12 @@
 
 #![forbid(unsafe_code)]
 
-use super::Api;
-use super::Responder;
+use super::Request;
 use crate::broker::Broker;
 use crate::cluster::TxnMarkerRequest;
+use crate::error::error_code;
 use crate::gather::gather;
-use crate::security::{Access, Operation};
+use crate::security::Operation;
 use crate::transactions::{MarkerOrigin, write_marker};
 use loglane::{TransactionMarker, TransactionOutcome};
 use loglane_protocol::ResponseError as Code;
@@ -15,16 +15,8 @@ use loglane_protocol::messages::write_txn_markers_request::WritableTxnMarker;
 use loglane_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
-use loglane_protocol::messages::{ApiKey, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use loglane_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use std::sync::Arc;
-
-pub(super) const APIS: &[Api] =
-    &[Api::new::<WriteTxnMarkersRequest>(ApiKey::WriteTxnMarkers, |broker, request, answer| {
-        let access = request.access(broker);
-        let (broker, request) = (Arc::clone(broker), request.read::<WriteTxnMarkersRequest>()?);
-        write_markers(&broker, may_mark(&access), request, answer);
-        Ok(())
-    })];
 
 /// The response, for which `written` tells what became of each marker in each partition, in the order of the request.
 fn respond(
@@ -34,10 +26,9 @@ fn respond(
     let markers = request.markers.iter().map(|marker| {
         let topics = marker.topics.iter().map(|topic| {
             let partitions = topic.partition_indexes.iter().map(|number| {
-                let written = written();
                 WritableTxnMarkerPartitionResult::default()
                     .with_partition_index(*number)
-                    .with_error_code(written.map_or_else(|code| code.code(), |()| 0))
+                    .with_error_code(error_code(written()))
             });
             WritableTxnMarkerTopicResult::default()
                 .with_name(topic.name.clone())
@@ -50,17 +41,11 @@ fn respond(
     WriteTxnMarkersResponse::default().with_markers(markers.collect())
 }
 
-fn may_mark(access: &Access) -> Result<(), Code> {
-    access.cluster(Operation::Alter).or_else(|_| access.cluster(Operation::ClusterAction))
-}
-
 /// Writes markers into partitions that are led here, and answers when they are committed.
-fn write_markers(
-    broker: &Arc<Broker>,
-    allowed: Result<(), Code>,
-    request: WriteTxnMarkersRequest,
-    answer: Responder,
-) {
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<WriteTxnMarkersRequest>) {
+    let Request { body: request, access, answer, .. } = from;
+    let allowed =
+        access.cluster(Operation::Alter).or_else(|_| access.cluster(Operation::ClusterAction));
     if allowed.is_err() {
         return answer.send(&respond(request, || allowed));
     }

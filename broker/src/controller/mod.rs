@@ -83,7 +83,6 @@ pub(crate) struct Envelope {
 
 impl Envelope {
     pub(crate) fn read<M: Message>(&self) -> Result<M, Unreadable> {
-        let message = M::decode(&mut self.body.clone(), self.version);
-        message.map_err(|error| Unreadable(error.to_string()))
+        Ok(M::decode(&mut self.body.clone(), self.version)?)
     }
 }

@@ -6,7 +6,7 @@ mod closed;
 mod session;
 mod source;
 
-use super::{Api, Client, Request, charge};
+use super::{Client, Request, charge};
 use crate::broker::Broker;
 use crate::cluster::Replica;
 use crate::error::code_of;
@@ -25,12 +25,6 @@ use session::{Lookup, Session};
 use source::{Reader, Source};
 use std::sync::Arc;
 use std::time::Duration;
-
-pub(super) const APIS: &[Api] =
-    &[Api::new::<FetchRequest>(ApiKey::Fetch, |broker, request, answer| {
-        handle(broker, &request, request.read()?, answer);
-        Ok(())
-    })];
 
 /// Most bytes of a response (`fetch.max.bytes` of a broker).
 const BYTES_MAX: u64 = 55 << 20;
@@ -74,15 +68,15 @@ struct PartitionResult {
     lease: Option<Lease>,
 }
 
-fn handle(broker: &Arc<Broker>, from: &Request, request: FetchRequest, answer: Responder) {
-    let (fetch, bytes_min, wait) = Fetch::new(broker, from, &request, answer);
-    let access = from.access(broker);
+pub(super) fn handle(broker: &Arc<Broker>, from: Request<FetchRequest>) {
+    let Request { body: request, access, client_id, client, answer, .. } = from;
+    let (fetch, bytes_min, wait) = Fetch::new(broker, &client, client_id, &request, answer);
     let allowed = match fetch.reader {
         Reader::Follower { .. } => access.cluster(Operation::ClusterAction),
         Reader::Consumer { .. } => Ok(()),
     };
     let lookup = Lookup { broker, access: &access, reader: &fetch.reader };
-    match allowed.and_then(|()| from.client.sessions.fetches.take(&lookup, request)) {
+    match allowed.and_then(|()| client.sessions.fetches.take(&lookup, request)) {
         Ok(session) => {
             let closed = closed::of_session(&broker.topics, &session.wanted);
             let fetch = Fetch { session, ..fetch };
@@ -99,11 +93,12 @@ impl Fetch {
     /// A fetch that has no partitions yet, with how many bytes it wants at least, and how long it waits for them.
     fn new(
         broker: &Arc<Broker>,
-        from: &Request,
+        client: &Arc<Client>,
+        client_id: StrBytes,
         request: &FetchRequest,
         answer: Responder,
     ) -> (Fetch, u64, Duration) {
-        let reader = Reader::of(broker, request, from.version);
+        let reader = Reader::of(broker, request, answer.version());
         let isolation = match request.isolation_level {
             _ if reader.is_follower() => Isolation::LogEnd,
             0 => Isolation::HighWatermark,
@@ -112,12 +107,11 @@ impl Fetch {
         let bytes_max = u64::try_from(request.max_bytes).unwrap_or(1).clamp(1, BYTES_MAX);
         let bytes_min = u64::try_from(request.min_bytes).unwrap_or(0);
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-        let client_id = from.client_id.clone().unwrap_or_default();
         let quotas = &broker.security.quotas;
-        let user = from.client.login.user();
+        let user = client.login.user();
         let of_quota = user.and_then(|user| quotas.response_bytes_max(user, &client_id));
         let bytes_max = bytes_max.min(of_quota.unwrap_or(u64::MAX)).max(1);
-        let (broker, client) = (Arc::clone(broker), Arc::clone(&from.client));
+        let (broker, client) = (Arc::clone(broker), Arc::clone(client));
         let (session, may_wait) = (Session::default(), false);
         let fetch = Fetch {
             broker,

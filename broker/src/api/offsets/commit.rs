@@ -2,9 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{
-    Arc, Broker, Request, RequestedOffset, Responder, Unreadable, WITH_IDS, may_commit, new_offset,
-};
+use super::{Arc, Broker, Request, RequestedOffset, Responder, WITH_IDS, may_commit, new_offset};
 use crate::groups::{Committed, Committer, NewOffset, Stale};
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
@@ -19,17 +17,11 @@ const MISSING_HAS_A_CODE: i16 = 9;
 /// The first version for members of the consumer protocol.
 const KNOWS_EPOCHS: i16 = 9;
 
-pub(super) fn handle(
-    broker: &Arc<Broker>,
-    request: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: OffsetCommitRequest = request.read()?;
+pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<OffsetCommitRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let (mut topics, mut offsets) = check(broker, &access, &request, answer.version());
     if offsets.is_empty() {
-        answer.send(&OffsetCommitResponse::default().with_topics(topics));
-        return Ok(());
+        return answer.send(&OffsetCommitResponse::default().with_topics(topics));
     }
     broker.groups.run(&request.group_id.clone(), move |shard| {
         let version = answer.version();
@@ -57,7 +49,6 @@ pub(super) fn handle(
             Err(code) => respond(answer, topics, Err(code)),
         }
     });
-    Ok(())
 }
 
 fn mark(topics: &mut [OffsetCommitResponseTopic], stale: &Stale) {

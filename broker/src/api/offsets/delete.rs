@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Arc, Broker, Request, Responder, Unreadable, with_partition};
+use super::{Arc, Broker, Request, Responder, with_partition};
 use crate::security::Operation;
 use crate::topics::TopicKey;
 use loglane_protocol::ResponseError as Code;
@@ -12,20 +12,13 @@ use loglane_protocol::messages::offset_delete_response::{
 };
 use loglane_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 
-pub(super) fn handle(
-    broker: &Arc<Broker>,
-    request: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: OffsetDeleteRequest = request.read()?;
+pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<OffsetDeleteRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     if request.group_id.is_empty() {
-        respond(answer, Vec::new(), Err(Code::InvalidGroupId));
-        return Ok(());
+        return respond(answer, Vec::new(), Err(Code::InvalidGroupId));
     }
     if let Err(code) = access.group(Operation::Delete, &request.group_id) {
-        respond(answer, Vec::new(), Err(code));
-        return Ok(());
+        return respond(answer, Vec::new(), Err(code));
     }
     let mut offsets = Vec::new();
     let topics = request.topics.iter().map(|topic| {
@@ -55,7 +48,6 @@ pub(super) fn handle(
             Err(code) => done(Err(code)),
         }
     });
-    Ok(())
 }
 
 /// `needed` are topics that members have subscribed to.

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Arc, Broker, Request, Responder, Unreadable, WITH_IDS};
+use super::{Arc, Broker, Request, Responder, WITH_IDS};
 use crate::gather::gather;
 use crate::groups::{OffsetLookup, ShardContext};
 use crate::security::{Access, Operation};
@@ -21,13 +21,8 @@ use loglane_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse, TopicN
 /// From this version on a request is about many groups.
 const MANY_GROUPS: i16 = 8;
 
-pub(super) fn handle(
-    broker: &Arc<Broker>,
-    request: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: OffsetFetchRequest = request.read_asking()?;
+pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<OffsetFetchRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let (is_stable, version) = (request.require_stable, answer.version());
     for (group, slot) in gather(groups_of(request, version), move |all| respond(answer, all)) {
         let (broker_, access) = (Arc::clone(broker), access.clone());
@@ -51,7 +46,6 @@ pub(super) fn handle(
             });
         });
     }
-    Ok(())
 }
 
 /// Members of groups of the consumer protocol say who they are. Others need not.

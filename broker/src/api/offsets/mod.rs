@@ -2,33 +2,22 @@
 
 #![forbid(unsafe_code)]
 
-mod commit;
-mod delete;
-mod fetch;
-mod transactional;
+pub(super) mod commit;
+pub(super) mod delete;
+pub(super) mod fetch;
+pub(super) mod transactional;
 
-use super::{Api, Request, Unreadable};
+use super::Request;
 use crate::broker::Broker;
 use crate::groups::{Committed, Committer, NewOffset, ShardContext, Stale};
 use crate::net::Responder;
 use crate::topics::Topic;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
-use loglane_protocol::messages::{
-    ApiKey, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, TxnOffsetCommitRequest,
-};
 use std::sync::Arc;
 
 /// The version in which topics have ids and no names.
 const WITH_IDS: i16 = 10;
-
-pub(super) const APIS: &[Api] = &[
-    Api::new::<OffsetCommitRequest>(ApiKey::OffsetCommit, commit::handle),
-    Api::new::<OffsetFetchRequest>(ApiKey::OffsetFetch, fetch::handle),
-    Api::new::<OffsetDeleteRequest>(ApiKey::OffsetDelete, delete::handle),
-    // Version 6 has ids of topics.
-    Api::new::<TxnOffsetCommitRequest>(ApiKey::TxnOffsetCommit, transactional::handle).up_to(5),
-];
 
 /// An offset as a client commits it.
 struct RequestedOffset<'a> {

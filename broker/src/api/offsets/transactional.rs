@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Arc, Broker, Request, RequestedOffset, Responder, Unreadable, may_commit, new_offset};
+use super::{Arc, Broker, Request, RequestedOffset, Responder, may_commit, new_offset};
 use crate::cluster::TxnProducer;
 use crate::groups::{Committed, Committer, NewOffset, Prepared, Stale};
 use crate::security::{Access, Operation};
@@ -22,21 +22,14 @@ const KNOWS_ABORTABLE: i16 = 4;
 /// The version from which on the request adds the group to the transaction by itself.
 const ADDS_FROM: i16 = 5;
 
-pub(super) fn handle(
-    broker: &Arc<Broker>,
-    request: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let access = request.access(broker);
-    let request: TxnOffsetCommitRequest = request.read()?;
+pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<TxnOffsetCommitRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let (mut topics, mut offsets) = check(broker, &access, &request);
     if request.group_id.is_empty() {
-        respond(answer, topics, Err(Code::InvalidGroupId));
-        return Ok(());
+        return respond(answer, topics, Err(Code::InvalidGroupId));
     }
     if offsets.is_empty() {
-        respond(answer, topics, Ok(()));
-        return Ok(());
+        return respond(answer, topics, Ok(()));
     }
     let this = Arc::clone(broker);
     broker.groups.run(&request.group_id.clone(), move |shard| {
@@ -66,7 +59,6 @@ pub(super) fn handle(
             Err(code) => respond(answer, topics, Err(code)),
         }
     });
-    Ok(())
 }
 
 /// Appends the offsets if the producer is in its transaction, and the group is a part of that: else nobody would end the

@@ -5,11 +5,12 @@
 
 #![forbid(unsafe_code)]
 
+use super::invalid;
 use super::leaders::Leaders;
 use super::verdicts::{FIRST, LAST, Place, Sender, verdicts_of};
-use super::{invalid, refused};
-use crate::api::{Client, Request, Unreadable, charge};
+use crate::api::{Client, Request, charge};
 use crate::broker::Broker;
+use crate::error::refused;
 use crate::net::Responder;
 use crate::runtime;
 use crate::security::Direction;
@@ -57,12 +58,8 @@ struct Found {
     locked: Vec<AcquiredRecords>,
 }
 
-pub(super) fn handle(
-    broker: &Arc<Broker>,
-    from: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let request: ShareFetchRequest = from.read()?;
+pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<ShareFetchRequest>) {
+    let Request { body: request, access, client_id, client, answer, .. } = from;
     let (epoch, mut verdicts) = (request.share_session_epoch, verdicts_of!(request.topics));
     let named: Vec<Place> = verdicts.iter().map(|(place, _)| *place).collect();
     verdicts.retain(|(_, verdicts)| !verdicts.is_empty());
@@ -70,7 +67,7 @@ pub(super) fn handle(
         FIRST if !verdicts.is_empty() => {
             Err(invalid("the first request of a session cannot acknowledge records"))
         }
-        _ => Sender::find(broker, &from, request.group_id, request.member_id, epoch),
+        _ => Sender::find(broker, (&client, access), request.group_id, request.member_id, epoch),
     };
     let sender = match sender {
         Ok(sender) => sender,
@@ -85,7 +82,7 @@ pub(super) fn handle(
             } else {
                 send()
             }
-            return Ok(());
+            return;
         }
     };
     let forgotten = request
@@ -101,8 +98,8 @@ pub(super) fn handle(
         (request.max_records.into(), u64::try_from(request.max_bytes).unwrap_or(0).max(1));
     let mut fetch = Fetch {
         sender: sender.clone(),
-        client: from.client,
-        client_id: from.client_id.unwrap_or_default(),
+        client,
+        client_id,
         answer,
         wish: AcquireLimits {
             records,
@@ -131,7 +128,6 @@ pub(super) fn handle(
         codes.into_iter().for_each(|(place, code)| fetch.of(place).code_of_verdicts = code);
         fetch.look_soon();
     });
-    Ok(())
 }
 
 impl Fetch {

@@ -9,68 +9,41 @@
 
 #![forbid(unsafe_code)]
 
-mod fetch;
+pub(super) mod fetch;
 mod leaders;
-mod offsets;
-mod verdicts;
+pub(super) mod offsets;
+pub(super) mod verdicts;
 
 use super::protocols::Protocol;
-use super::{Api, Request, Unreadable, operations};
+use super::{Request, operations};
 use crate::broker::Broker;
+use crate::error::refused;
 use crate::gather::gather;
 use crate::groups::Refusal;
-use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::shares::PersisterCall;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::share_group_describe_response::DescribedGroup;
 use loglane_protocol::messages::{
-    self as kafka, ApiKey, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
+    self as kafka, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
 use std::sync::Arc;
-
-pub(super) const APIS: &[Api] = &[
-    Api::new::<ShareGroupHeartbeatRequest>(ApiKey::ShareGroupHeartbeat, heartbeat),
-    Api::new::<kafka::ShareGroupDescribeRequest>(ApiKey::ShareGroupDescribe, describe),
-    Api::new::<kafka::ShareFetchRequest>(ApiKey::ShareFetch, fetch::handle),
-    Api::new::<kafka::ShareAcknowledgeRequest>(ApiKey::ShareAcknowledge, verdicts::handle),
-    Api::new::<kafka::DescribeShareGroupOffsetsRequest>(
-        ApiKey::DescribeShareGroupOffsets,
-        offsets::describe,
-    ),
-    Api::new::<kafka::AlterShareGroupOffsetsRequest>(
-        ApiKey::AlterShareGroupOffsets,
-        offsets::alter,
-    ),
-    Api::new::<kafka::DeleteShareGroupOffsetsRequest>(
-        ApiKey::DeleteShareGroupOffsets,
-        offsets::delete,
-    ),
-    of_brokers::<kafka::InitializeShareGroupStateRequest>(ApiKey::InitializeShareGroupState),
-    of_brokers::<kafka::ReadShareGroupStateRequest>(ApiKey::ReadShareGroupState),
-    of_brokers::<kafka::WriteShareGroupStateRequest>(ApiKey::WriteShareGroupState),
-    of_brokers::<kafka::DeleteShareGroupStateRequest>(ApiKey::DeleteShareGroupState),
-    of_brokers::<kafka::ReadShareGroupStateSummaryRequest>(ApiKey::ReadShareGroupStateSummary),
-];
 
 /// The longest id of a group or a member that fits into the key of a record.
 const ID_BYTES_MAX: usize = i16::MAX as usize;
 
-const fn of_brokers<C: PersisterCall>(key: ApiKey) -> Api {
-    Api::new::<C>(key, |broker, request, answer| {
-        let allowed = request.access(broker).cluster(Operation::ClusterAction);
-        let entries = request.read::<C>()?.entries();
-        let done = move |told: Vec<_>| answer.send(&C::response(&told));
-        for ((key, given), slot) in gather(entries, done) {
-            let named = key.clone();
-            let then = move |told| slot.set((named, told));
-            match allowed.and(is_id(&key.group).then_some(()).ok_or(Code::InvalidRequest)) {
-                Ok(()) => broker.shares.persister.here(key, C::API, given, Box::new(then)),
-                Err(code) => then(Err(code)),
-            }
+/// A request of another broker to the share coordinator.
+pub(super) fn persist<C: PersisterCall>(broker: &Arc<Broker>, from: Request<C>) {
+    let allowed = from.access.cluster(Operation::ClusterAction);
+    let done = move |all: Vec<_>| from.answer.send(&C::response(&all));
+    for ((key, given), slot) in gather(from.body.entries(), done) {
+        let named = key.clone();
+        let then = move |result| slot.set((named, result));
+        match allowed.and(is_id(&key.group).then_some(()).ok_or(Code::InvalidRequest)) {
+            Ok(()) => broker.shares.persister.here(key, C::API, given, Box::new(then)),
+            Err(code) => then(Err(code)),
         }
-        Ok(())
-    })
+    }
 }
 
 fn is_id(text: &str) -> bool {
@@ -79,12 +52,9 @@ fn is_id(text: &str) -> bool {
 
 /// Whether a client may do this with a share group.
 fn may(broker: &Broker, access: &Access, operation: Operation, group: &str) -> Result<(), Refusal> {
-    if !Protocol::Share.is_on(broker) {
-        return Err(Refusal {
-            code: Code::UnsupportedVersion,
-            message: "the cluster has share.version=0".to_owned(),
-        });
-    }
+    Protocol::Share
+        .check(broker)
+        .map_err(|code| Refusal::new(code, "the cluster has share.version=0"))?;
     access.group(operation, group)?;
     is_id(group).then_some(()).ok_or_else(|| invalid("the group's id is empty or too long"))
 }
@@ -93,41 +63,25 @@ fn invalid(why: &str) -> Refusal {
     Refusal { code: Code::InvalidRequest, message: why.to_owned() }
 }
 
-/// Puts the code and the message of a refusal into a response, or into a part of one.
-macro_rules! refused {
-    ($response:expr, $refusal:expr) => {{
-        let refusal: crate::groups::Refusal = $refusal;
-        $response.with_error_code(refusal.code.code()).with_error_message(refusal.into_message())
-    }};
-}
-use refused;
-
-fn number<T>(result: &Result<T, Code>) -> i16 {
-    result.as_ref().err().map_or(0, |code| code.code())
-}
-
-fn heartbeat(broker: &Arc<Broker>, from: Request, answer: Responder) -> Result<(), Unreadable> {
-    let request: ShareGroupHeartbeatRequest = from.read()?;
-    let respond =
-        move |beaten: Result<_, Refusal>| {
-            answer.send(&beaten.unwrap_or_else(|refusal| {
-                refused!(ShareGroupHeartbeatResponse::default(), refusal)
-            }));
-        };
-    if let Err(refusal) = check(broker, &from.access(broker), &request) {
-        respond(Err(refusal));
-        return Ok(());
+pub(super) fn heartbeat(broker: &Arc<Broker>, from: Request<ShareGroupHeartbeatRequest>) {
+    let Request { body: request, access, client_id, client, answer, .. } = from;
+    let respond = move |beaten: Result<_, Refusal>| {
+        answer.send(
+            &beaten.unwrap_or_else(|why| refused!(ShareGroupHeartbeatResponse::default(), why)),
+        );
+    };
+    if let Err(refusal) = check(broker, &access, &request) {
+        return respond(Err(refusal));
     }
     let profile = kafka::ShareGroupMemberMetadataValue::default()
-        .with_client_id(from.client_id.unwrap_or_default().to_string().into())
+        .with_client_id(client_id.to_string().into())
         // Kafka's tools show this, and Java writes addresses so.
-        .with_client_host(format!("/{}", from.client.host).into());
+        .with_client_host(format!("/{}", client.host).into());
     let states = Arc::clone(&broker.shares.persister);
     broker.groups.run(&request.group_id.clone(), move |shard| match shard {
         Ok(shard) => shard.share_heartbeat(&states, &request, profile, respond),
         Err(code) => respond(Err(code.into())),
     });
-    Ok(())
 }
 
 fn check(
@@ -149,11 +103,11 @@ fn check(
     }
 }
 
-fn describe(broker: &Arc<Broker>, from: Request, answer: Responder) -> Result<(), Unreadable> {
-    let request: kafka::ShareGroupDescribeRequest = from.read_asking()?;
+pub(super) fn describe(broker: &Arc<Broker>, from: Request<kafka::ShareGroupDescribeRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let done = |all| answer.send(&kafka::ShareGroupDescribeResponse::default().with_groups(all));
     for (id, slot) in gather(request.group_ids, done) {
-        let access = from.access(broker);
+        let access = access.clone();
         let allowed = may(broker, &access, Operation::Describe, &id);
         broker.groups.run(&id.clone(), move |shard| {
             let found = allowed.and_then(|()| {
@@ -161,16 +115,11 @@ fn describe(broker: &Arc<Broker>, from: Request, answer: Responder) -> Result<()
                 let mut topics =
                     group.members.iter().flat_map(|member| &member.subscribed_topic_names);
                 topics.try_for_each(|name| access.topic(Operation::Describe, name))?;
-                Ok(group.with_authorized_operations(operations::of_group(
-                    &access,
-                    &id,
-                    request.include_authorized_operations,
-                )))
+                let is_asked = request.include_authorized_operations;
+                Ok(group.with_authorized_operations(operations::of_group(&access, &id, is_asked)))
             });
-            slot.set(found.unwrap_or_else(|refusal| {
-                refused!(DescribedGroup::default().with_group_id(id), refusal)
-            }));
+            let missing = DescribedGroup::default().with_group_id(id);
+            slot.set(found.unwrap_or_else(|why: Refusal| refused!(missing, why)));
         });
     }
-    Ok(())
 }

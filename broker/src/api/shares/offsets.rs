@@ -2,12 +2,12 @@
 
 #![forbid(unsafe_code)]
 
-use super::{may, number, refused};
-use crate::api::{Request, Unreadable};
+use super::may;
+use crate::api::Request;
 use crate::broker::Broker;
+use crate::error::{error_code, refused};
 use crate::gather::gather;
 use crate::groups::{Refusal, ShardContext};
-use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::shares::{PersisterApi, SharePartitionKey, ShareState};
 use crate::topics::{Topic, TopicKey};
@@ -35,16 +35,15 @@ fn id_of(found: &Found) -> Uuid {
     found.as_ref().map(|topic| topic.id).unwrap_or_default()
 }
 
-pub(super) fn describe(
+pub(in crate::api) fn describe(
     broker: &Arc<Broker>,
-    from: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let request: kafka::DescribeShareGroupOffsetsRequest = from.read_asking()?;
+    from: Request<kafka::DescribeShareGroupOffsetsRequest>,
+) {
+    let Request { body: request, access, answer, .. } = from;
     let done =
         |all| answer.send(&kafka::DescribeShareGroupOffsetsResponse::default().with_groups(all));
     for (asked, slot) in gather(request.groups, done) {
-        let (on, access, id) = (Arc::clone(broker), from.access(broker), asked.group_id.clone());
+        let (on, access, id) = (Arc::clone(broker), access.clone(), asked.group_id.clone());
         broker.groups.run(&id.clone(), move |shard| {
             let group = DescribedGroup::default().with_group_id(id.clone());
             let wanted = match may(&on, &access, Operation::Describe, &id)
@@ -67,7 +66,6 @@ pub(super) fn describe(
             }
         });
     }
-    Ok(())
 }
 
 /// The partitions that a request names, or else all of the group that the client may know of.
@@ -124,13 +122,12 @@ fn describe_one(
     });
 }
 
-pub(super) fn alter(
+pub(in crate::api) fn alter(
     broker: &Arc<Broker>,
-    from: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let kafka::AlterShareGroupOffsetsRequest { group_id, topics } = from.read()?;
-    let access = from.access(broker);
+    from: Request<kafka::AlterShareGroupOffsetsRequest>,
+) {
+    let Request { body, access, answer, .. } = from;
+    let (group_id, topics) = (body.group_id, body.topics);
     let find = |name: &TopicName| {
         broker.topics.find_allowed(&access, Operation::Read, TopicKey::Name(name))
     };
@@ -145,9 +142,10 @@ pub(super) fn alter(
     let respond = move |reset: Result<Vec<(SharePartitionKey, _)>, Refusal>| {
         let response = kafka::AlterShareGroupOffsetsResponse::default();
         let codes: BTreeMap<_, _> = match reset {
-            Ok(all) => {
-                all.iter().map(|(key, told)| ((key.topic, key.partition), number(told))).collect()
-            }
+            Ok(all) => all
+                .into_iter()
+                .map(|(key, told)| ((key.topic, key.partition), error_code(told)))
+                .collect(),
             Err(refusal) => return answer.send(&refused!(response, refusal)),
         };
         let topics = topics.into_iter().map(|(found, asked)| {
@@ -173,16 +171,14 @@ pub(super) fn alter(
             Err(refusal) => respond(Err(refusal)),
         }
     });
-    Ok(())
 }
 
-pub(super) fn delete(
+pub(in crate::api) fn delete(
     broker: &Arc<Broker>,
-    from: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let kafka::DeleteShareGroupOffsetsRequest { group_id, topics } = from.read()?;
-    let access = from.access(broker);
+    from: Request<kafka::DeleteShareGroupOffsetsRequest>,
+) {
+    let Request { body, access, answer, .. } = from;
+    let (group_id, topics) = (body.group_id, body.topics);
     let find = |name: &TopicName| {
         broker.topics.find_allowed(&access, Operation::Read, TopicKey::Name(name))
     };
@@ -199,7 +195,12 @@ pub(super) fn delete(
             let topic_id = id_of(&found);
             let result = found
                 .and(results.get(&topic_id).copied().unwrap_or(Err(Code::UnknownTopicOrPartition)));
-            DeletedTopic { topic_name, topic_id, error_code: number(&result), error_message: None }
+            DeletedTopic {
+                topic_name,
+                topic_id,
+                error_code: error_code(result),
+                error_message: None,
+            }
         });
         answer.send(&response.with_responses(topics.collect()));
     };
@@ -213,5 +214,4 @@ pub(super) fn delete(
             Err(refusal) => respond(Err(refusal)),
         }
     });
-    Ok(())
 }

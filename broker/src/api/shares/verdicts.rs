@@ -3,12 +3,13 @@
 #![forbid(unsafe_code)]
 
 use super::leaders::Leaders;
-use super::{invalid, is_id, may, number, refused};
-use crate::api::{Request, Unreadable};
+use super::{invalid, is_id, may};
+use crate::api::Client;
+use crate::api::Request;
 use crate::broker::Broker;
+use crate::error::{error_code, refused};
 use crate::gather::gather;
 use crate::groups::Refusal;
-use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::shares::{AcknowledgementBatch, Session, SharePartition};
 use crate::topics::TopicKey;
@@ -59,13 +60,12 @@ pub(super) struct Sender {
 impl Sender {
     pub(super) fn find(
         broker: &Arc<Broker>,
-        from: &Request,
+        (client, access): (&Client, Access),
         group: Option<GroupId>,
         worker: Option<StrBytes>,
         epoch: i32,
     ) -> Result<Sender, Refusal> {
-        let (group, worker, access) =
-            (group.unwrap_or_default(), worker.unwrap_or_default(), from.access(broker));
+        let (group, worker) = (group.unwrap_or_default(), worker.unwrap_or_default());
         may(broker, &access, Operation::Read, &group)?;
         if !is_id(&worker) {
             return Err(invalid("the member's id is empty or too long"));
@@ -74,7 +74,7 @@ impl Sender {
         let session = match epoch {
             FIRST => {
                 sessions.open(&group, &worker, broker.options.shares.sessions_max).inspect(|new| {
-                    let mut own = from.client.sessions.shares.lock();
+                    let mut own = client.sessions.shares.lock();
                     own.retain(|session| session.is_open());
                     own.push(Arc::clone(new));
                 })
@@ -111,7 +111,7 @@ impl Sender {
         then: impl FnOnce(Vec<(Place, i16)>) + Send + 'static,
     ) {
         for ((place, verdicts), slot) in gather(all, then) {
-            let then = move |stored| slot.set((place, number(&stored)));
+            let then = move |stored| slot.set((place, error_code(stored)));
             match self.queue(place) {
                 Ok(queue) => queue.acknowledge(&self.session.member_id, &verdicts, Box::new(then)),
                 Err(code) => then(Err(code)),
@@ -123,28 +123,21 @@ impl Sender {
     }
 }
 
-pub(super) fn handle(
-    broker: &Arc<Broker>,
-    from: Request,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let request: ShareAcknowledgeRequest = from.read()?;
+pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<ShareAcknowledgeRequest>) {
+    let Request { body: request, access, client, answer, .. } = from;
     let (response, epoch) = (ShareAcknowledgeResponse::default(), request.share_session_epoch);
     let sender = match epoch {
         FIRST => Err(Refusal {
             code: Code::InvalidShareSessionEpoch,
             message: "only a fetch opens a session".to_owned(),
         }),
-        _ => Sender::find(broker, &from, request.group_id, request.member_id, epoch),
+        _ => Sender::find(broker, (&client, access), request.group_id, request.member_id, epoch),
     };
     match sender {
         Ok(sender) => {
-            let response = response.with_acquisition_lock_timeout_ms(if from.version >= 2 {
-                sender.lock_ms()
-            } else {
-                0
-            });
-            let (context, client) = (Arc::clone(&broker.context), from.client);
+            let lock_ms = if answer.version() >= 2 { sender.lock_ms() } else { 0 };
+            let response = response.with_acquisition_lock_timeout_ms(lock_ms);
+            let context = Arc::clone(&broker.context);
             sender.acknowledge(verdicts_of!(request.topics), epoch, move |codes| {
                 let image = context.image();
                 let mut leaders = Leaders::new(&image);
@@ -161,7 +154,6 @@ pub(super) fn handle(
         }
         Err(refusal) => answer.send(&refused!(response, refusal)),
     }
-    Ok(())
 }
 
 fn topics(codes: &[(Place, i16)], leaders: &mut Leaders<'_>) -> Vec<ShareAcknowledgeTopicResponse> {

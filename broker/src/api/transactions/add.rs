@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 use super::code_for;
+use crate::api::Request;
 use crate::broker::Broker;
 use crate::gather::gather;
 use crate::internal::is_internal;
@@ -20,12 +21,11 @@ use loglane_protocol::messages::add_partitions_to_txn_response::{
 use loglane_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use std::sync::Arc;
 
-pub(super) fn add_partitions(
+pub(in crate::api) fn add_partitions(
     broker: &Arc<Broker>,
-    access: &Access,
-    request: AddPartitionsToTxnRequest,
-    answer: Responder,
+    from: Request<AddPartitionsToTxnRequest>,
 ) {
+    let Request { body: request, access, answer, .. } = from;
     let version = answer.version();
     let transactions = match version {
         0..=3 => vec![
@@ -38,7 +38,7 @@ pub(super) fn add_partitions(
         _ => request.transactions,
     };
     for (transaction, slot) in gather(transactions, move |results| respond(answer, results)) {
-        add(broker, access, transaction, version, move |result| slot.set(result));
+        add(broker, &access, transaction, version, move |result| slot.set(result));
     }
 }
 

@@ -2,10 +2,10 @@
 
 #![forbid(unsafe_code)]
 
+use crate::api::Request;
 use crate::broker::Broker;
 use crate::gather::gather;
-use crate::net::Responder;
-use crate::security::{Access, Operation};
+use crate::security::Operation;
 use crate::transactions::{Transaction, TransactionState};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -23,12 +23,8 @@ use std::sync::Arc;
 /// Most memory of a pattern, which a client may write so that it needs much.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
 
-pub(super) fn describe(
-    broker: &Arc<Broker>,
-    access: Access,
-    request: DescribeTransactionsRequest,
-    answer: Responder,
-) {
+pub(in crate::api) fn describe(broker: &Arc<Broker>, from: Request<DescribeTransactionsRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let done = move |all| {
         answer.send(&DescribeTransactionsResponse::default().with_transaction_states(all))
     };
@@ -60,12 +56,8 @@ fn described(state: Described, transaction: &Transaction) -> Described {
         .with_topics(topics.collect())
 }
 
-pub(super) fn list(
-    broker: &Arc<Broker>,
-    access: Access,
-    request: ListTransactionsRequest,
-    answer: Responder,
-) {
+pub(in crate::api) fn list(broker: &Arc<Broker>, from: Request<ListTransactionsRequest>) {
+    let Request { body: request, access, answer, .. } = from;
     let pattern = request.transactional_id_pattern.as_deref().filter(|text| !text.is_empty());
     let pattern = match pattern.map(whole).transpose() {
         Ok(pattern) => pattern,

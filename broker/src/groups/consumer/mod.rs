@@ -58,10 +58,12 @@ impl Refusal {
     pub(crate) fn new(code: Code, message: impl Into<String>) -> Refusal {
         Refusal { code, message: message.into() }
     }
+}
 
-    /// The message for a response. Without one, clients show their own text for the code.
-    pub(crate) fn into_message(self) -> Option<StrBytes> {
-        (!self.message.is_empty()).then(|| StrBytes::from_string(self.message))
+/// Without a message, clients show their own text for the code.
+impl From<Refusal> for crate::error::Refused {
+    fn from(Refusal { code, message }: Refusal) -> Self {
+        (code, Some(message).filter(|message| !message.is_empty()))
     }
 }
 
