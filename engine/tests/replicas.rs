@@ -94,7 +94,7 @@ fn batch_bytes() -> usize {
 /// What a bad disk or an operator does to the segments of a log.
 type Harm = (&'static str, fn(&[PathBuf]));
 
-const HARMS: [Harm; 15] = [
+const HARMS: [Harm; 17] = [
     ("a bit of the list of epochs", |logs| {
         let list = logs[0].with_file_name("leader-epoch-checkpoint");
         fs::write(&list, fs::read_to_string(&list).unwrap().replace("5 60", "7 60")).unwrap();
@@ -110,6 +110,15 @@ const HARMS: [Harm; 15] = [
         change(&logs[1], |bytes| {
             let last = bytes.len() - batch_bytes();
             bytes[last + 5] ^= 1;
+        });
+    }),
+    ("a bit of the last segment's first offset", |logs| {
+        change(logs.last().unwrap(), |bytes| bytes[5] ^= 1)
+    }),
+    ("a bit of the last offset", |logs| {
+        change(logs.last().unwrap(), |bytes| {
+            let last = bytes.iter().rposition(|byte| *byte != 0).unwrap() / batch_bytes();
+            bytes[last * batch_bytes() + 5] ^= 1;
         });
     }),
     ("the end of an old segment", |logs| change(&logs[1], |bytes| bytes.truncate(batch_bytes()))),
@@ -185,6 +194,33 @@ fn after_a_kill_a_log_is_restored_from_the_journal_or_known_to_be_damaged() {
         assert!(!is_whole || log.log_end_offset() == Offset(END), "{what}");
         copy(&log);
         assert_eq!(read_dense(&log, 0, 1 << 20), END, "{what}");
+    }
+}
+
+#[test]
+fn past_the_recovery_point_a_flipped_bit_costs_the_epoch_and_a_torn_write_does_not() {
+    for is_torn in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        killed(dir.path());
+        // As if the last batch had been synced in its segment, of which neither the journal nor a checkpoint knows.
+        let mut last = batch(END, 2, 1000);
+        stamp(&mut last, END, 5);
+        match is_torn {
+            true => last[1000..].fill(0),
+            false => last[1000] ^= 8,
+        }
+        change(segments(dir.path()).last().unwrap(), |bytes| {
+            let batches = bytes.iter().rposition(|byte| *byte != 0).unwrap() / batch_bytes() + 1;
+            bytes.truncate(batches * batch_bytes());
+            bytes.append(&mut last);
+        });
+        let engine = open(dir.path());
+        assert_eq!(engine.previous_broker_epoch().unwrap(), is_torn.then_some(EPOCH));
+        let damage = engine.partition("t", 0).unwrap().first_damage();
+        assert_eq!(
+            damage.map(|it| (it.offset.0, it.next_offset.0)),
+            (!is_torn).then_some((END, END + 2))
+        );
     }
 }
 

@@ -94,6 +94,7 @@ impl Core {
             is_replica: self.more.cluster_member,
             is_copied: self.is_copied && mode == Mode::Crashed,
             doubt: self.doubt && mode == Mode::Crashed,
+            damaged_to: 0.into(),
             open_files: Arc::clone(&self.open_files),
             space: Arc::clone(&self.space),
             clock: &self.config.clock,

@@ -18,6 +18,7 @@
 
 #![forbid(unsafe_code)]
 
+mod bit_rot;
 mod epochs;
 mod headers;
 mod leftovers;
@@ -51,6 +52,7 @@ use leftovers::{cut_torn_tail, drop_segment, list_segments};
 use log_start::{expected_first_segment, restore_log_start};
 use redo::redo;
 use segments::{Loaded, Next, load_segment};
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64};
@@ -157,6 +159,8 @@ pub(crate) struct Opening<'a> {
     pub(crate) is_copied: bool,
     /// What the page cache holds past the recovery point may not be on disk, whatever a sync says.
     pub(crate) doubt: bool,
+    /// A replica has a batch up to here that was written completely, and has a flipped bit. The walk sets this.
+    pub(crate) damaged_to: Cell<i64>,
     pub(crate) open_files: Arc<OpenFiles>,
     pub(crate) space: Arc<Space>,
     pub(crate) clock: &'a Arc<dyn Clock>,
@@ -165,7 +169,7 @@ pub(crate) struct Opening<'a> {
 impl Opening<'_> {
     /// Everything below was on disk when the crash came, or when the directory was closed.
     fn mark(&self) -> i64 {
-        if self.is_copied { 0 } else { self.told_end() }
+        if self.is_copied { 0 } else { self.told_end().max(self.damaged_to.get()) }
     }
 
     /// Where checkpoint files and journals say that the log ended at least.

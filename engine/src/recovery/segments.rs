@@ -160,7 +160,11 @@ pub(super) fn load_segment(
             Ok((index, writer)) => {
                 let loaded = walk_tail(shared, opening, base, bytes, index, writer)?;
                 // One that is shorter than the checkpoint files say has lost its end.
-                if let Some(loaded) = loaded.filter(|l| !opening.lacks_end(l.tail.end_offset)) {
+                // A replica that is longer than they say after a clean close may have a wrong offset in its last batch.
+                let is_long =
+                    |end| opening.is_replica && opening.mode == Mode::Clean && end > opening.mark();
+                let fits = |end| !opening.lacks_end(end) && !is_long(end);
+                if let Some(loaded) = loaded.filter(|loaded| fits(loaded.tail.end_offset)) {
                     return Ok(loaded);
                 }
                 return walk(shared, opening, base, bytes, next, None, report);

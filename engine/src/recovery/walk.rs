@@ -2,16 +2,17 @@
 
 #![forbid(unsafe_code)]
 
+use super::bit_rot::end_of_flipped_batch;
 use super::leftovers::{cut, keep_from, leave_trace, remove};
 use super::segments::{Loaded, Next, Torn, write_indexes};
 use super::tail::{self, LegacyRange, TailKind};
 use super::{Opening, RecoveryReport};
 use crate::error::{Error, Result};
-use crate::format::{BatchFault, HEADER_BYTES};
+use crate::format::{BatchFault, BatchHeader, HEADER_BYTES};
 use crate::io::FileRef;
 use crate::log::{LogShared, RELATIVE_OFFSET_MAX};
 use crate::offset::Offset;
-use crate::segment::{DamagedRange, IndexWriter, Scanned, Scanner, Segment, Tail, names};
+use crate::segment::{DamagedRange, Headers, IndexWriter, Scanned, Scanner, Segment, Tail, names};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -124,7 +125,13 @@ impl Walk<'_> {
             let before = scanner.next_offset();
             let found = match scanner.step().map_err(|e| Error::io("read", &self.path, e))? {
                 Scanned::Batch { position, batch } => {
-                    let header = batch.header();
+                    let header = &{ *batch.header() };
+                    if let Some(next_offset) = self.misplaced(header, position, before)? {
+                        let (file, behind) = (Arc::clone(&self.file), scanner.position());
+                        scanner =
+                            Scanner::new(file, base, behind, next_offset, bytes).up_to_reserve();
+                        continue;
+                    }
                     let position = u32::try_from(position).unwrap_or(u32::MAX);
                     // A write that failed and was cut back; the log went on in the next segment, but the cut
                     // did not reach the disk.
@@ -167,6 +174,11 @@ impl Walk<'_> {
                 }
             };
             let read = |e| Error::io("read", &self.path, e);
+            if self.finds_bit_rot() && before >= self.opening.mark() {
+                let end = end_of_flipped_batch(&self.file, found.position, bytes, before)
+                    .map_err(read)?;
+                end.into_iter().for_each(|end| self.opening.damaged_to.set(end));
+            }
             let met = tail::classify(&self.file, found.position, bytes, before).map_err(read)?;
             if let TailKind::OtherFormat(stretch) = met {
                 scanner = Scanner::new(
@@ -181,6 +193,39 @@ impl Walk<'_> {
                 return Ok(());
             }
         }
+    }
+
+    /// Only the logs of replicas are examined so closely: imported logs may have any offsets, and only a replica can be copied again.
+    fn finds_bit_rot(&self) -> bool {
+        self.opening.is_replica && self.opening.hosted.is_none()
+    }
+
+    /// Notes a batch as damaged if its base offset, which its CRC does not cover, is too high: what follows would fit only if the batch
+    /// began at `before`. Returns the offset that follows. Otherwise the whole batches behind it would be cut.
+    fn misplaced(
+        &mut self,
+        header: &BatchHeader,
+        position: u64,
+        before: i64,
+    ) -> Result<Option<i64>> {
+        if header.base_offset == before || !self.finds_bit_rot() {
+            return Ok(None);
+        }
+        let end = position + header.total_bytes() as u64;
+        let next = Headers::new(&self.file, self.bytes.into()).at(end);
+        let next = next.map_err(|e| Error::io("read", &self.path, e))?.map(|next| next.base_offset);
+        let follows = next.or(self.next.base).unwrap_or(self.opening.mark());
+        if !(before + i64::from(header.last_offset_delta) + 1..header.next_offset())
+            .contains(&follows)
+        {
+            return Ok(None);
+        }
+        self.close_damage(before);
+        let fault = BatchFault::BaseOffset { expected: before, found: header.base_offset };
+        self.damage(position, end, before, follows, fault);
+        self.walked_to = follows;
+        self.opening.damaged_to.set(follows);
+        Ok(Some(follows))
     }
 
     /// Notes records of a message format that the engine does not read. They are a user's data, so they are never truncated.

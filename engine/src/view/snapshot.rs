@@ -254,6 +254,7 @@ impl Source {
             is_copied: dir_state.is_copied,
             // What the page cache holds is read, not kept.
             doubt: false,
+            damaged_to: 0.into(),
             open_files: Arc::new(self.open_files.on(Arc::clone(&disk))),
             space: Arc::new(Space::unwatched(disk, Arc::clone(&self.clock), dir)),
             clock: &self.clock,
