@@ -90,3 +90,26 @@ fn a_marker_that_is_not_what_was_written_takes_no_records_with_it() {
     let (done, _) = compact_with_turned_marker(true);
     assert_eq!(done.unwrap(), 1);
 }
+
+#[test]
+fn a_batch_with_a_base_offset_that_is_too_high_takes_no_newer_record_with_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = Engine::open(config(dir.path())).unwrap();
+    let partition = engine.create_partition("t", 0, config(dir.path()).partition).unwrap();
+    for value in ["old", "new"] {
+        let mut batch = BatchBuilder::new(Codec::None);
+        batch.append(1_000, Some(b"key"), Some(value.as_bytes()), &[]).unwrap();
+        partition.append(batch.build().unwrap(), AppendOptions::default()).unwrap();
+        partition.roll().unwrap();
+    }
+    engine.close().unwrap();
+    let [old, new] = [0, 1].map(|base| dir.path().join(format!("t-0/{base:020}.log")));
+    let (mut bytes, before) = (fs::read(&old).unwrap(), fs::read(&new).unwrap());
+    bytes[7] ^= 2;
+    fs::write(&old, bytes).unwrap();
+
+    let engine = Engine::open(config(dir.path())).unwrap();
+    let done = engine.partition("t", 0).unwrap().compact();
+    assert!(matches!(done, Err(Error::Damaged { .. })), "{done:?}");
+    assert_eq!(fs::read(&new).unwrap(), before);
+}

@@ -26,9 +26,7 @@ pub(super) fn each_batch(
     segment: &Arc<Segment>,
     mut visit: impl FnMut(&Batch<'_>, u64) -> Result<bool>,
 ) -> Result<()> {
-    if let Some(damage) = segment.damaged().first() {
-        return Err(damage.error());
-    }
+    check_undamaged(segment)?;
     let file = segment.file(&shared.open_files)?;
     let (base, tail) = (segment.base_offset(), segment.tail());
     let mut scanner = Scanner::new(file, base, 0, base, tail.bytes.into());
@@ -36,6 +34,7 @@ pub(super) fn each_batch(
         let next_offset = scanner.next_offset();
         match scanner.step().map_err(|e| Error::io("read", segment.path(), e))? {
             Scanned::Batch { position, batch } => {
+                check_end(segment, batch.header(), position, next_offset)?;
                 if !visit(&batch, position)? {
                     return Ok(());
                 }
@@ -66,9 +65,7 @@ pub(super) fn each_header(
     wanted: impl Fn(&BatchHeader) -> bool,
     mut visit: impl FnMut(&BatchHeader, Option<&Batch<'_>>) -> Result<()>,
 ) -> Result<()> {
-    if let Some(damage) = segment.damaged().first() {
-        return Err(damage.error());
-    }
+    check_undamaged(segment)?;
     let file = segment.file(&shared.open_files)?;
     let end = u64::from(segment.tail().bytes);
     let mut window =
@@ -84,6 +81,7 @@ pub(super) fn each_header(
             let (expected, found) = (next_offset, header.base_offset);
             return Err(damaged(BatchFault::BaseOffset { expected, found }));
         }
+        check_end(segment, &header, position, next_offset)?;
         let is_wanted = wanted(&header);
         if is_wanted {
             let bytes = window.fill(position, total).map_err(read)?;
@@ -104,6 +102,21 @@ pub(super) fn each_header(
         next_offset = header.next_offset();
     }
     Ok(())
+}
+
+/// A rewrite would hide damage, also that which only the scrubber can see.
+fn check_undamaged(segment: &Segment) -> Result<()> {
+    let found = segment.found_damaged();
+    segment.damaged().iter().chain(&found).next().map_or(Ok(()), |damage| Err(damage.error()))
+}
+
+/// The CRC does not cover the base offset. With one that is too high, old records would count as the latest of their keys.
+fn check_end(segment: &Segment, header: &BatchHeader, position: u64, expected: i64) -> Result<()> {
+    if header.next_offset() <= segment.tail().end_offset {
+        return Ok(());
+    }
+    let fault = BatchFault::BaseOffset { expected, found: header.base_offset };
+    Err(damage_at(segment, position, expected, fault))
 }
 
 fn damage_at(segment: &Segment, position: u64, offset: i64, fault: BatchFault) -> Error {
