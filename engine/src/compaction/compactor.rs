@@ -118,6 +118,9 @@ fn note(target: &dyn CompactionTarget, kind: EventKind, text: &dyn std::fmt::Dis
     shared.space.events.note_of(&shared.name, kind, text);
 }
 
+/// So little memory is taken without asking the kernel how much is free, which costs more than a small run.
+const SMALL_MAP_BYTES: u64 = 1 << 20;
+
 /// Memory for the keys of one run. With too little of it a run takes more passes over the log, and with too much the kernel
 /// ends a process: so never more than half of what is free. The default is a beginning, from which it goes up to an eighth
 /// of what is free; what somebody has set is the most.
@@ -204,9 +207,10 @@ impl Compactor {
     /// Compacts one partition, and records the result.
     fn run(&self, target: &dyn CompactionTarget) -> Result<CompactionRun> {
         self.throttle.begin();
+        let free = (self.memory_bytes > SMALL_MAP_BYTES).then(free_memory_bytes).flatten();
         let tools = CleanerContext {
             disk: self.disk.as_ref(),
-            memory_bytes: memory_of_run(self.memory_bytes, free_memory_bytes()),
+            memory_bytes: memory_of_run(self.memory_bytes, free),
             map_bytes: &self.map_bytes,
             throttle: &self.throttle,
             now_ms: self.now_ms(),
