@@ -7,7 +7,7 @@ use crate::checkpoint::{self, Entries};
 use crate::dir_fence::DirFence;
 use crate::error::Result;
 use crate::io::Disk;
-use crate::membership::FIRST_SEGMENTS;
+use crate::membership::{FIRST_SEGMENTS, forget_first_segments};
 use crate::registry::Registry;
 use crate::sync::{Mutex, MutexGuard};
 use crate::topic::TopicPartition;
@@ -60,6 +60,12 @@ impl Checkpointer {
             && let Err(error) = self.write_checkpoints(&registry)
         {
             tracing::debug!(%error, "cannot write the checkpoint files before unlinking segments");
+            // Removing the list needs no space. If that fails too, a crash before the next checkpoint has the replica copied again.
+            let _writing = self.writing.lock();
+            let _ = self
+                .dir_fence
+                .verify()
+                .and_then(|()| forget_first_segments(self.disk.as_ref(), &self.dir));
         }
     }
 
