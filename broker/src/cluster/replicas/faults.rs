@@ -352,6 +352,19 @@ fn an_elected_replica_that_may_lack_records_lets_the_longest_log_lead() {
 }
 
 #[test]
+fn an_offline_replica_that_an_elected_one_hands_over_to_comes_online() {
+    let dir = stopped();
+    let mut broker = Broker::start(dir.path(), vec![change(&[1], LOST).into()]);
+    broker.fetches(END);
+    // Broker 1 lacks records, so it serves no fetch, and this replica never catches up with it.
+    broker.learn(change(&[1, 3], LOST));
+    broker.asks_for(HERE);
+    broker.learn(change(&[1, 3], HERE));
+    broker.settle();
+    assert!(!broker.replica().health().wants_offline());
+}
+
+#[test]
 fn an_elected_replica_leads_when_no_log_is_longer() {
     let dir = stopped();
     let mut broker = Broker::start(

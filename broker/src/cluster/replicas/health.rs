@@ -26,6 +26,8 @@ pub(super) struct Health {
     is_incomplete: bool,
     /// Since it became incomplete, it has reached a leader's high watermark.
     has_caught_up: bool,
+    /// A leader that lacks records has taken it into the ISR while it was offline, so that it can be elected.
+    is_successor: bool,
     is_disk_full: bool,
     wants_offline: bool,
     is_withdrawn: bool,
@@ -97,10 +99,13 @@ impl Health {
         let is_disk_full = is_disk_full && !planted(Bug::FullDiskKeepsLeading);
         (self.damage, self.is_disk_full) = (damage, is_disk_full);
         self.is_incomplete &= !(self.has_caught_up && now.is_in_isr);
+        let follows_in_isr = now.is_in_isr && now.leader != Leader::Me;
+        self.is_successor =
+            self.is_incomplete && follows_in_isr && (self.is_successor || now.is_offline);
         let is_impaired = damage.is_some() || is_disk_full;
         self.wants_offline = now.can_go_offline
             && (is_impaired && now.is_replaceable()
-                || self.is_incomplete && now.has_better_candidate());
+                || self.is_incomplete && !self.is_successor && now.has_better_candidate());
         self.is_withdrawn = now.is_withdrawn();
         let leads_in = (now.leader == Leader::Me).then_some(now.leader_epoch);
         if std::mem::replace(&mut self.leads_in, leads_in) != leads_in {
