@@ -29,7 +29,10 @@ pub(super) struct Record {
 #[derive(Default)]
 pub(super) struct History {
     pub(super) records: Vec<Record>,
-    values: BTreeSet<String>,
+    /// The offset of each value.
+    values: BTreeMap<String, i64>,
+    /// Some replica has deleted the records below.
+    deleted_below: i64,
 }
 
 /// The whole batches at the start of some bytes. A fetch may end within the next one.
@@ -166,6 +169,7 @@ impl World {
         let from = from.max(start);
         let mut histories = self.histories.borrow_mut();
         let history = histories.entry(log.name().to_string()).or_default();
+        history.deleted_below = history.deleted_below.max(start);
         let (topic, committed) = (log.name().topic(), history.records.len() as i64);
         // A broker that is starting or stopping may have committed records that nobody has checked.
         let Some(records) = read(log, from.min(committed.max(start)), end) else { return Ok(()) };
@@ -184,8 +188,10 @@ impl World {
                 }
                 None => {
                     let is_unique = record.marker.is_none() && !internal::is_internal(topic);
-                    if is_unique && !history.values.insert(record.value.clone().unwrap_or_default())
-                    {
+                    let first =
+                        history.values.insert(record.value.clone().unwrap_or_default(), offset);
+                    // As in Kafka, a replica may forget a producer when retention has deleted all its records.
+                    if is_unique && first.is_some_and(|first| first >= history.deleted_below) {
                         return Err(format!("offset {offset} has {record:?} a second time"));
                     }
                     history.records.push(record);
