@@ -29,6 +29,8 @@ pub(crate) enum Bug {
     StrayKept,
     /// A coordinator that has resigned answers with an error that ends a producer.
     ResignedCoordinatorRefuses,
+    /// A leader trusts its epochs where compaction has removed the records.
+    GapHidesDivergence,
 }
 
 /// True if this bug is planted on this thread.

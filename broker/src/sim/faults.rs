@@ -45,11 +45,13 @@ pub(super) enum Fault {
     DamagedDisk,
     /// A broker misses some records of a topic with unclean elections, and returns when the others are down.
     UncleanElection,
+    /// A leader dies with uncommitted records. It returns when the victim has copied the log anew, which is compacted by then.
+    LongAbsence,
 }
 
 use Fault::*;
 
-pub(super) const FAULTS: [Fault; 17] = [
+pub(super) const FAULTS: [Fault; 18] = [
     Election,
     Reassignment,
     ControlledShutdown,
@@ -67,6 +69,7 @@ pub(super) const FAULTS: [Fault; 17] = [
     WipedDisk,
     DamagedDisk,
     UncleanElection,
+    LongAbsence,
 ];
 
 impl World {
@@ -158,6 +161,20 @@ impl World {
                 self.damage(node);
             }
             UncleanElection => self.elect_uncleanly(time),
+            LongAbsence if node == self.plan.victim => {}
+            LongAbsence => {
+                BROKERS
+                    .iter()
+                    .filter(|other| **other != node)
+                    .for_each(|other| self.block(*other, node, ms(1_000)));
+                sleep(ms(1_000));
+                self.crash(node, false, ms(60_000));
+                sleep(ms(7_000));
+                self.inject(WipedDisk);
+                sleep(DURATION_MAX + ms(1_000));
+                self.crash(BROKERS.iter().sum::<usize>() - node - self.plan.victim, false, time);
+                self.node(node, |it| it.down_until = self.now.get() + ms(2_500));
+            }
         }
     }
 

@@ -10,11 +10,14 @@ use super::{Seen, run};
 use crate::planted::{Bug, PLANTED};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::time::{Duration, Instant};
 use tracing::Level;
 
 /// The lives of `make test`. LOGLANE_SIM_LIVES sets more.
 const LIVES: u64 = 30;
+/// A life takes a fraction of a second.
+const LIFE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A run ends after so many violations.
 const VIOLATIONS_MAX: usize = 20;
 
@@ -44,6 +47,7 @@ fn no_life_of_a_cluster_violates_an_invariant() {
         for life in numbers
             .take_while(|life| *life < lives && violations.lock().unwrap().len() < VIOLATIONS_MAX)
         {
+            let _watchdog = watch(first + life);
             match run(Plan::random(first + life)) {
                 Ok(seen) => add(&mut sum.lock().unwrap(), &seen),
                 Err(what) => {
@@ -66,6 +70,18 @@ fn no_life_of_a_cluster_violates_an_invariant() {
     assert_eq!(violations.into_inner().unwrap(), [0; 0], "these seeds violate an invariant");
     let work = [sum.elections, sum.acknowledged, sum.transactions, sum.commits, sum.accepted];
     assert!(lives < LIVES || work.iter().all(|count| *count > 0), "{sum:?}");
+}
+
+/// Names the seed and ends the process, unless the result is dropped in time. No invariant is checked while a task loops.
+fn watch(seed: u64) -> Sender<()> {
+    let (alive, dropped) = channel();
+    std::thread::spawn(move || {
+        if dropped.recv_timeout(LIFE_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
+            println!("SEED={seed} does not end");
+            std::process::exit(1);
+        }
+    });
+    alive
 }
 
 fn add(sum: &mut Seen, seen: &Seen) {
@@ -99,7 +115,7 @@ fn a_seed_gives_the_same_trace_twice() {
 }
 
 /// Each bug, with the faults and workloads of the lives in which it is looked for.
-const PLANTED_BUGS: [(Bug, &[Fault], &[Workload]); 12] = [
+const PLANTED_BUGS: [(Bug, &[Fault], &[Workload]); 13] = [
     (Bug::AcksAllAsOne, &[Election], &[]),
     (Bug::DivergingFetchCounts, &[Election, LateMetadata], &[Compaction, Retention]),
     (Bug::LogEndAsDurable, &[SlowDisk], &[]),
@@ -112,6 +128,7 @@ const PLANTED_BUGS: [(Bug, &[Fault], &[Workload]); 12] = [
     (Bug::FullDiskKeepsLeading, &[Election], &[]),
     (Bug::StrayKept, &[Kill, Reassignment], &[]),
     (Bug::ResignedCoordinatorRefuses, &[Election, SlowDisk], &[Transactions]),
+    (Bug::GapHidesDivergence, &[LongAbsence], &[Compaction]),
 ];
 
 fn plan_for(bug: Bug, seed: u64) -> Plan {
@@ -119,7 +136,11 @@ fn plan_for(bug: Bug, seed: u64) -> Plan {
     Plan {
         faults: faults.to_vec(),
         workloads: workloads.to_vec(),
-        fault_count: if matches!(faults, [UncleanElection | DamagedDisk]) { 1 } else { 10 },
+        fault_count: if matches!(faults, [UncleanElection | DamagedDisk | LongAbsence]) {
+            1
+        } else {
+            10
+        },
         fault_interval_ms: 1_000,
         think_ms: 150,
         stays_full: bug == Bug::FullDiskKeepsLeading,

@@ -8,6 +8,7 @@
 use super::{CachedPartition, Fetch, PartitionResult, closed};
 use crate::broker::Broker;
 use crate::cluster::{AtDamage, LogEnd, Replica};
+use crate::error::code_of;
 use crate::planted::{Bug, planted};
 use crate::security::{Access, Operation};
 use crate::topics::{Topic, TopicKey};
@@ -112,8 +113,21 @@ impl Fetch {
         left: u64,
         has_some: bool,
     ) -> Option<PartitionResult> {
-        let partition = &replica.log;
-        if let Some(data) = self.without_records(wanted, source, partition) {
+        let (partition, mut source) = (&replica.log, *source);
+        if let Reader::Follower { id, .. } = self.reader
+            && source.diverging_epoch.is_none()
+            && replica.may_diverge_in_gap(id, wanted.last_fetched_epoch)
+        {
+            // This reads the log.
+            self.may_wait.then_some(())?;
+            match replica.diverges_in_gap(wanted.from.0, wanted.last_fetched_epoch) {
+                Ok(diverging_epoch) => source.diverging_epoch = diverging_epoch,
+                // The fetch of the records decides what damage means.
+                Err(loglane::Error::Damaged { .. }) => {}
+                Err(error) => return Some(wanted.failed(code_of(&error))),
+            }
+        }
+        if let Some(data) = self.without_records(wanted, &source, partition) {
             return Some(PartitionResult { data, lease: None });
         }
         let mut from = wanted.from;

@@ -13,6 +13,7 @@
 //! | `replica.rs` | one replica, and its locks |
 //! | `hosted.rs`, `opening.rs` | how requests get a replica, and how they wait while its log is opened |
 //! | `leader_state.rs` | what a leader knows of the other replicas |
+//! | `divergence.rs` | where their logs diverge from its own |
 //! | `purgatory.rs` | requests that wait for them |
 //! | `verification_guards.rs` | producers of transactions that their coordinator has let in |
 //! | `alter_partition.rs` | proposes a new ISR to the controller |
@@ -24,6 +25,7 @@
 #![forbid(unsafe_code)]
 
 mod alter_partition;
+mod divergence;
 #[cfg(test)]
 mod faults;
 mod health;

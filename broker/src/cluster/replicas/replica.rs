@@ -314,23 +314,6 @@ impl Replica {
         matches!(&self.state().role, Role::Leading(leading) if leading.is_in_isr(id))
     }
 
-    /// Where the log of somebody who has read up to `offset` diverges from this one: the epoch that both have, and its end here. `epoch` is that of
-    /// the last record that was read, or −1.
-    ///
-    /// # Errors
-    /// If this log does not know the epoch.
-    pub(crate) fn diverges(&self, offset: i64, epoch: i32) -> Result<Option<(i32, i64)>, Code> {
-        if epoch < 0 {
-            return Ok(None);
-        }
-        match self.log.end_offset_for_epoch(LeaderEpoch(epoch)) {
-            None => Err(Code::OffsetOutOfRange),
-            Some((LeaderEpoch(known), Offset(end))) => {
-                Ok((known < epoch || end < offset).then_some((known, end)))
-            }
-        }
-    }
-
     /// What is due after a while: producers that have waited too long, followers that do not keep up, requests that were not answered.
     pub(super) fn tick(self: &Arc<Replica>, now: Instant) {
         let mut state = self.state();
