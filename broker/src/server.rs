@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 use crate::broker::Broker;
+use crate::cluster::image::Policies;
 use crate::cluster::{ClusterBroker, Replicas};
 use crate::configs::{self, Defaults, OfGroups, Start};
 use crate::context::Context;
@@ -12,7 +13,7 @@ use crate::error::Error;
 use crate::groups::Groups;
 use crate::host::Host;
 use crate::jobs::Jobs;
-use crate::metadata::{Policies, Takeover};
+use crate::metadata::Takeover;
 use crate::monitor::Monitor;
 use crate::net::{ConnectionQuotas, Loops, Memory, ResponseMemory, Shared};
 use crate::pool::Pool;

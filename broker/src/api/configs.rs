@@ -4,10 +4,10 @@
 
 use super::Request;
 use crate::broker::Broker;
-use crate::configs::{self, Setting, Source};
-use crate::controller::resources::{
+use crate::configs::resource::{
     BROKER, CLIENT_METRICS, GROUP, LOGGER, TOPIC, check_access, check_broker, refuse,
 };
+use crate::configs::{self, Setting, Source};
 use crate::endpoint;
 use crate::error::Refused;
 use crate::error::refused;

@@ -4,7 +4,7 @@
 
 use super::Request;
 use crate::broker::Broker;
-use crate::controller::resources::refuse;
+use crate::configs::resource::refuse;
 use crate::error::Refused;
 use crate::error::refused;
 use crate::security::{CLIENT_ID, Entity, IP, Operation, USER, Values};

@@ -4,7 +4,7 @@
 #![forbid(unsafe_code)]
 
 use super::Image;
-use crate::metadata::{OF_BROKER, OF_TOPIC};
+use crate::configs::resource::{BROKER, TOPIC};
 use crate::runtime;
 use crate::sync::Mutex;
 use std::time::Instant;
@@ -44,7 +44,7 @@ impl Throttle {
 
     /// Whether the throttle applies to a replica.
     pub(crate) fn is_for(&self, image: &Image, topic: &str, partition: i32) -> bool {
-        let settings = image.policies.settings.get(&(OF_TOPIC, topic.to_owned()));
+        let settings = image.policies.settings.get(&(TOPIC, topic.to_owned()));
         let replicas = settings.and_then(|settings| settings.get(self.replicas));
         replicas.is_some_and(|replicas| {
             replicas.split(',').any(|one| match one.trim().split_once(':') {
@@ -78,7 +78,7 @@ impl Throttle {
         let settings = &image.policies.settings;
         let set = [self.broker.as_str(), ""]
             .into_iter()
-            .find_map(|broker| settings.get(&(OF_BROKER, broker.to_owned()))?.get(self.rate));
+            .find_map(|broker| settings.get(&(BROKER, broker.to_owned()))?.get(self.rate));
         set?.parse().ok()
     }
 }
@@ -103,7 +103,7 @@ mod tests {
     fn a_limit_holds_for_the_replicas_that_it_names() {
         let throttle = Throttle::of_follower(3);
         let name = "follower.replication.throttled.replicas";
-        let image = image(&[(OF_TOPIC, "t", name, "0:3,1:2"), (OF_TOPIC, "u", name, "*")]);
+        let image = image(&[(TOPIC, "t", name, "0:3,1:2"), (TOPIC, "u", name, "*")]);
         let held = [("t", 0), ("t", 1), ("u", 9), ("v", 0)];
         let held = held.map(|(topic, number)| throttle.is_for(&image, topic, number));
         assert_eq!(held, [true, false, true, false]);
@@ -115,11 +115,11 @@ mod tests {
         let rate = "follower.replication.throttled.rate";
         throttle.use_up(1 << 20);
         assert!(!throttle.is_used_up(&image(&[])), "there is no limit");
-        let slow = image(&[(OF_BROKER, "3", rate, "1000"), (OF_BROKER, "", rate, "1000000000000")]);
+        let slow = image(&[(BROKER, "3", rate, "1000"), (BROKER, "", rate, "1000000000000")]);
         assert!(!throttle.is_used_up(&slow), "these bytes went before the limit was set");
         throttle.use_up(1 << 20);
         assert!(throttle.is_used_up(&slow));
-        let for_all = image(&[(OF_BROKER, "", rate, "1000000000000")]);
+        let for_all = image(&[(BROKER, "", rate, "1000000000000")]);
         while throttle.is_used_up(&for_all) {
             std::thread::yield_now();
         }

@@ -33,6 +33,7 @@ pub(crate) mod kafka;
 mod kept;
 mod membership;
 mod options;
+pub(crate) mod resource;
 mod served;
 mod share;
 mod topic;

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::resources::{LOGGER, check_broker, refuse};
+use crate::configs::resource::{LOGGER, check_broker, refuse};
 use crate::configs::{Change, Source};
 use crate::error::Refused;
 use loglane_protocol::ResponseError as Code;

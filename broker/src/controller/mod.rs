@@ -6,14 +6,12 @@
 //! | `remote/` | a member of a cluster forwards to Kafka's controllers |
 //! | `local/` | a single broker is its own controller, and keeps the metadata in files of its directory |
 //! | `altering.rs` | the requests that change settings |
-//! | `resources.rs` | what has settings |
 
 #![forbid(unsafe_code)]
 
 mod altering;
 mod local;
 mod remote;
-pub(crate) mod resources;
 
 pub(crate) use local::LocalController;
 pub(crate) use remote::RemoteController;

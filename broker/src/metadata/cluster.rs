@@ -1,4 +1,4 @@
-//! What the metadata log of a stopped Kafka comes to.
+//! Reads the metadata log of a stopped Kafka into an image (Kafka: `SnapshotFileReader`).
 //!
 //! ```text
 //! __cluster_metadata-0/<offset>-<epoch>.checkpoint     everything up to an offset
@@ -7,11 +7,11 @@
 
 #![forbid(unsafe_code)]
 
-use super::Policies;
+use crate::cluster::image::Building;
+use crate::cluster::{Fault, Image};
 use bytes::Bytes;
-use loglane::Uuid;
 use loglane::format::Batches;
-use loglane_protocol::messages::{BrokerId, MetadataRecord};
+use loglane_protocol::messages::MetadataRecord;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -38,19 +38,17 @@ pub(super) fn files(metadata_dir: &Path) -> io::Result<BTreeMap<String, u64>> {
     Ok(files)
 }
 
-/// Types of records that say something about a directory. Of other types a later Kafka may have more, and other versions.
-const NEEDED: [u8; 8] = [2, 4, 9, 11, 14, 18, 19, 22];
+/// Types of records that say something about a directory, and the bounds of their transactions. Of other types a later Kafka may have
+/// more, and other versions.
+const NEEDED: [u8; 13] = [2, 3, 4, 5, 9, 11, 14, 18, 19, 22, 23, 24, 25];
 
 #[derive(Default)]
 pub(super) struct Cluster {
     /// The offset after its last record.
     pub(super) end: i64,
-    pub(super) topics: BTreeMap<Uuid, String>,
-    pub(super) policies: Policies,
+    records: Building,
     /// The number of voters of its quorum; 0 if the log does not say it.
     pub(super) voters: usize,
-    /// The brokers that have each partition.
-    replicas: BTreeMap<Uuid, BTreeMap<i32, Vec<BrokerId>>>,
 }
 
 impl Cluster {
@@ -110,41 +108,18 @@ impl Cluster {
         Ok(())
     }
 
-    /// The ids of the brokers that have replicas. An id may come more than once.
-    pub(super) fn brokers_with_replicas(&self) -> impl Iterator<Item = i32> {
-        self.replicas.values().flat_map(BTreeMap::values).flatten().map(|broker| broker.0)
+    pub(super) fn image(&self) -> &Image {
+        self.records.committed()
     }
 
     pub(super) fn apply(&mut self, value: &[u8]) -> Result<(), String> {
-        let record = match MetadataRecord::decode(Bytes::copy_from_slice(value)) {
-            Ok(record) => record,
-            // The type is a varint, which has one byte up to 127.
-            Err(_) if value.get(1).is_some_and(|kind| !NEEDED.contains(kind)) => return Ok(()),
-            Err(error) => return Err(format!("a record cannot be read: {error}")),
-        };
-        match &record {
-            MetadataRecord::Topic(topic) => {
-                self.topics.insert(topic.topic_id, topic.name.to_string());
-            }
-            MetadataRecord::Partition(partition) => {
-                let of_topic = self.replicas.entry(partition.topic_id).or_default();
-                of_topic.insert(partition.partition_id, partition.replicas.clone());
-            }
-            MetadataRecord::PartitionChange(change) => {
-                let of_topic = self.replicas.entry(change.topic_id).or_default();
-                of_topic.extend(
-                    change.replicas.clone().map(|replicas| (change.partition_id, replicas)),
-                );
-            }
-            MetadataRecord::RemoveTopic(topic) => {
-                self.replicas.remove(&topic.topic_id);
-                if let Some(name) = self.topics.remove(&topic.topic_id) {
-                    self.policies.topic_removed(&name);
-                }
-            }
-            _ => self.policies.apply(&record)?,
+        // The type is a varint, which has one byte up to 127.
+        if value.get(1).is_some_and(|kind| !NEEDED.contains(kind)) {
+            return Ok(());
         }
-        Ok(())
+        let record = MetadataRecord::decode(Bytes::copy_from_slice(value));
+        let record = record.map_err(|error| format!("a record cannot be read: {error}"))?;
+        self.records.add(record).map_err(|Fault(why)| why)
     }
 }
 

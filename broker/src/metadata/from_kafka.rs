@@ -4,9 +4,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::Policies;
 use super::cluster::{Cluster, files};
-use super::record::{OF_GROUP, OF_TOPIC};
+use crate::cluster::image::{Policies, Topic};
+use crate::configs::resource::{GROUP, TOPIC};
 use crate::configs::{self, Checked, Defaults, OfGroups, Remembered, Start, Values};
 use crate::security::{Quotas, Users, rules_of};
 use crate::store::Store;
@@ -72,7 +72,7 @@ impl Takeover {
         }
         let changed = match &cluster {
             Some(cluster) => {
-                let changed = cluster.policies.of_broker(id);
+                let changed = cluster.image().policies.of_broker(id);
                 configs::tell_of_unserved(options, changed, configs::holds_after_a_start);
                 changed.map(|(_, values)| {
                     let mut values = values.clone();
@@ -120,7 +120,7 @@ impl Takeover {
         match &self.cluster {
             Some(cluster) if self.is_new => {
                 start.taken_over = settings(engine, &defaults, cluster)?;
-                take_policies(dir, &cluster.policies, start.taken_over.len())?;
+                take_policies(dir, &cluster.image().policies, start.taken_over.len())?;
             }
             Some(cluster) => keep_what_kafka_kept(engine, cluster)?,
             None => {}
@@ -163,7 +163,8 @@ fn is_tiered(settings: &Values) -> bool {
 
 fn refuse_what_is_not_served(options: &Options, id: i32, cluster: &Cluster) -> Result<(), Error> {
     let dir = options.dir.display();
-    if let Some((topic, _)) = cluster.policies.settings_of(OF_TOPIC).find(|(_, own)| is_tiered(own))
+    if let Some((topic, _)) =
+        cluster.image().policies.settings_of(TOPIC).find(|(_, own)| is_tiered(own))
     {
         return Err(Error::cluster(
             format!(
@@ -172,7 +173,8 @@ fn refuse_what_is_not_served(options: &Options, id: i32, cluster: &Cluster) -> R
             "leave the directory to Apache Kafka, or switch tiered storage off for the topic there",
         ));
     }
-    let other = cluster.brokers_with_replicas().find(|broker| *broker != id);
+    let partitions = cluster.image().topics.shared().flat_map(|topic| topic.partitions.values());
+    let other = partitions.flat_map(|one| &one.replicas).map(|id| id.0).find(|other| *other != id);
     let why = match other {
         _ if cluster.voters > 1 => {
             format!("{dir} belongs to a cluster whose quorum has {} voters", cluster.voters)
@@ -216,7 +218,7 @@ fn refuse_unknown_tiers(dir: &Path) -> Result<(), Error> {
 
 fn take_policies(dir: &Path, policies: &Policies, topics: usize) -> Result<(), Error> {
     let Policies { users, rules, quotas, .. } = policies.clone();
-    let of_groups = policies.settings_of(OF_GROUP);
+    let of_groups = policies.settings_of(GROUP);
     let of_groups = of_groups.map(|(group, values)| (group.to_owned(), values.clone()));
     OfGroups::open(dir)?.replace(of_groups.collect())?;
     let counts = [users.len(), rules.len(), quotas.len()];
@@ -240,10 +242,12 @@ fn topics_of<'c>(
     cluster: &'c Cluster,
 ) -> loglane::Result<Vec<(&'c str, &'c Values)>> {
     let mut found = Vec::new();
-    for (id, topic) in cluster.topics.iter().filter(|(_, name)| !name.starts_with(INTERNAL)) {
+    for Topic { id, name: topic, .. } in
+        cluster.image().topics.all().map(|one| &**one).filter(|one| !one.name.starts_with(INTERNAL))
+    {
         match engine.topic_id(topic) {
             Ok(here) if here.is_none_or(|here| here == *id) => {
-                found.push((topic.as_str(), cluster.policies.of_topic(topic)))
+                found.push((topic.as_str(), cluster.image().policies.of_topic(topic)))
             }
             Ok(_) | Err(loglane::Error::NotFound { .. }) => {}
             Err(error) => return Err(error),

@@ -4,7 +4,6 @@
 //! | file | what |
 //! |---|---|
 //! | `record.rs` | users, rules, quotas and settings as records of Kafka's metadata log |
-//! | `policies.rs` | what such records come to |
 //! | `cluster.rs` | what the log of a stopped Kafka comes to |
 //! | `to_kafka.rs` | the records by which a new cluster knows a directory |
 //! | `from_kafka.rs` | takes over what Kafka has changed, at the first start after it, or refuses the directory |
@@ -13,15 +12,12 @@
 
 mod cluster;
 mod from_kafka;
-mod policies;
 mod record;
 #[cfg(test)]
 mod tests;
 mod to_kafka;
 
 pub(crate) use from_kafka::Takeover;
-pub(crate) use policies::Policies;
-pub(crate) use record::{OF_BROKER, OF_TOPIC};
 pub use to_kafka::{
     AdoptedPartition, KafkaNode, is_adopted, records_of_others, records_of_topic, stored_settings,
 };

@@ -1,4 +1,4 @@
-//! Records of Kafka's metadata log about users, rules (ACLs), quotas and settings, as this broker has them.
+//! Writes users, ACLs, quotas and settings as records of Kafka's metadata log (Kafka: `MetadataRecordSerde`).
 
 #![forbid(unsafe_code)]
 
@@ -13,11 +13,6 @@ use loglane_protocol::messages::{
     UserScramCredentialRecord,
 };
 use std::io;
-
-/// Kafka's numbers of what has settings.
-pub(crate) const OF_TOPIC: i8 = 2;
-pub(crate) const OF_BROKER: i8 = 4;
-pub(super) const OF_GROUP: i8 = 32;
 
 /// A record's value, as it stands in the log.
 pub(super) fn written(record: impl Into<MetadataRecord>) -> io::Result<Vec<u8>> {
@@ -44,20 +39,11 @@ pub(super) fn of_user(
 ) -> UserScramCredentialRecord {
     UserScramCredentialRecord::default()
         .with_name(text(name))
-        .with_mechanism(number(mechanism))
+        .with_mechanism(if mechanism == Mechanism::ScramSha512 { 2 } else { 1 })
         .with_salt(credential.salt.clone().into())
         .with_stored_key(credential.stored_key.clone().into())
         .with_server_key(credential.server_key.clone().into())
         .with_iterations(credential.iterations.cast_signed())
-}
-
-pub(super) fn credential(record: &UserScramCredentialRecord) -> Credential {
-    Credential {
-        iterations: record.iterations.cast_unsigned(),
-        salt: record.salt.to_vec(),
-        stored_key: record.stored_key.to_vec(),
-        server_key: record.server_key.to_vec(),
-    }
 }
 
 pub(super) fn of_rule(id: Uuid, rule: &Rule) -> AccessControlEntryRecord {
@@ -72,18 +58,6 @@ pub(super) fn of_rule(id: Uuid, rule: &Rule) -> AccessControlEntryRecord {
         .with_permission_type(rule.permission)
 }
 
-pub(super) fn rule(record: &AccessControlEntryRecord) -> Rule {
-    Rule {
-        resource_type: record.resource_type,
-        resource_name: record.resource_name.to_string(),
-        pattern_type: record.pattern_type,
-        principal: record.principal.to_string(),
-        host: record.host.to_string(),
-        operation: record.operation,
-        permission: record.permission_type,
-    }
-}
-
 pub(super) fn of_quota(entity: &Entity, name: &str, value: f64) -> ClientQuotaRecord {
     let entity = entity.iter().map(|(kind, name)| {
         let entity = EntityData::default().with_entity_type(text(kind));
@@ -93,32 +67,6 @@ pub(super) fn of_quota(entity: &Entity, name: &str, value: f64) -> ClientQuotaRe
     record.with_key(text(name)).with_value(value)
 }
 
-pub(super) fn entity(record: &ClientQuotaRecord) -> Entity {
-    let parts = record.entity.iter();
-    parts
-        .map(|part| {
-            let name = part.entity_name.as_ref().map(ToString::to_string);
-            (part.entity_type.to_string(), name)
-        })
-        .collect()
-}
-
-/// Kafka's number of a mechanism.
-fn number(mechanism: Mechanism) -> i8 {
-    match mechanism {
-        Mechanism::ScramSha512 => 2,
-        _ => 1,
-    }
-}
-
-pub(super) fn mechanism(number: i8) -> Result<Mechanism, String> {
-    match number {
-        1 => Ok(Mechanism::ScramSha256),
-        2 => Ok(Mechanism::ScramSha512),
-        _ => Err(format!("a user has a password for the mechanism {number}, which is not known")),
-    }
-}
-
 fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
+    text.to_owned().into()
 }

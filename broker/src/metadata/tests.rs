@@ -3,9 +3,11 @@
 #![forbid(unsafe_code)]
 
 use super::cluster::Cluster;
-use super::record::{OF_GROUP, OF_TOPIC, of_quota, of_rule, of_setting, of_user, written};
-use super::{AdoptedPartition, KafkaNode, Policies, Takeover, is_adopted, records_of_topic};
+use super::record::{of_quota, of_rule, of_setting, of_user, written};
+use super::{AdoptedPartition, KafkaNode, Takeover, is_adopted, records_of_topic};
+use crate::cluster::image::Policies;
 use crate::configs::OfGroups;
+use crate::configs::resource::{GROUP, TOPIC};
 use crate::security::acls::Rule;
 use crate::security::{Access, Credential, Entity, Mechanism, Operation, Principal, Security};
 use crate::threads::Threads;
@@ -29,7 +31,7 @@ fn topic(name: &'static str, id: Uuid) -> MetadataRecord {
 }
 
 fn setting(topic: &str, name: &str, value: Option<&str>) -> MetadataRecord {
-    of_setting(OF_TOPIC, topic, name, value).into()
+    of_setting(TOPIC, topic, name, value).into()
 }
 
 fn user(name: &str, mechanism: Mechanism) -> MetadataRecord {
@@ -151,15 +153,31 @@ fn a_log_goes_on_where_its_last_snapshot_ends() {
     write(&log.join("00000000000000000099.log"), 99, &after);
     let cluster = Cluster::read(dir.path()).unwrap();
     assert_eq!(cluster.end, 108);
-    assert_eq!(cluster.topics, BTreeMap::from([(orders, text("orders"))]));
+    let topics = cluster.image().topics.all().map(|topic| (topic.id, topic.name.as_str()));
+    assert_eq!(topics.collect::<Vec<_>>(), [(orders, "orders")]);
     let settings = BTreeMap::from([(text("retention.ms"), text("2"))]);
-    let policies = &cluster.policies;
-    assert_eq!(policies.settings, BTreeMap::from([((OF_TOPIC, text("orders")), settings)]));
+    let policies = &cluster.image().policies;
+    assert_eq!(policies.settings, BTreeMap::from([((TOPIC, text("orders")), settings)]));
     let users = policies.users.iter().map(|(name, user)| (name.as_str(), user.len()));
     assert_eq!(users.collect::<Vec<_>>(), [("alice", 1)]);
     assert_eq!(policies.rules, BTreeMap::from([(orders, rule("User:alice"))]));
     let quotas: Vec<_> = policies.quotas.values().flatten().collect();
     assert_eq!(quotas, [(&text("producer_byte_rate"), &2.0)]);
+}
+
+#[test]
+fn a_transaction_that_kafka_has_not_ended_changes_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = dir.path().join("__cluster_metadata-0");
+    std::fs::create_dir(&log).unwrap();
+    let records = [
+        topic("orders", Uuid::from_bytes([7; 16])),
+        loglane_protocol::messages::BeginTransactionRecord::default().into(),
+        setting("orders", "retention.ms", Some("1")),
+    ];
+    write(&log.join("00000000000000000000.log"), 0, &records);
+    let cluster = Cluster::read(dir.path()).unwrap();
+    assert!(cluster.image().policies.of_topic("orders").is_empty());
 }
 
 /// In a member of a cluster the records of its controllers decide who may do what.
@@ -176,7 +194,7 @@ fn policies_take_effect() {
     };
     let mut policies = Policies::default();
     let id = Uuid::from_bytes([7; 16]);
-    let of_group = of_setting(OF_GROUP, "g", "consumer.session.timeout.ms", Some("9"));
+    let of_group = of_setting(GROUP, "g", "consumer.session.timeout.ms", Some("9"));
     for record in [
         of_rule(id, &rule("User:alice")).into(),
         user("alice", Mechanism::ScramSha256),

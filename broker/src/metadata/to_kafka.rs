@@ -2,9 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::record::{
-    OF_BROKER, OF_GROUP, OF_TOPIC, of_quota, of_rule, of_setting, of_user, written,
-};
+use super::record::{of_quota, of_rule, of_setting, of_user, written};
+use crate::configs::resource::{BROKER, GROUP, TOPIC};
 use crate::configs::{self, OfGroups, Remembered};
 use crate::runtime;
 use crate::security::acls::Rule;
@@ -65,7 +64,7 @@ pub fn records_of_topic(
     });
     let settings = settings
         .iter()
-        .map(|(setting, value)| written(of_setting(OF_TOPIC, name, setting, Some(value))));
+        .map(|(setting, value)| written(of_setting(TOPIC, name, setting, Some(value))));
     std::iter::once(written(topic)).chain(partitions).chain(settings).collect()
 }
 
@@ -100,14 +99,14 @@ pub fn records_of_others(dir: &Path) -> io::Result<Vec<Vec<u8>>> {
     }
     for (group, values) in OfGroups::open(dir)?.all() {
         for (name, value) in values {
-            records.push(written(of_setting(OF_GROUP, &group, &name, Some(&value)))?);
+            records.push(written(of_setting(GROUP, &group, &name, Some(&value)))?);
         }
     }
     // The new cluster has one broker, whatever its id is.
     let Remembered { of_broker, of_all_brokers: mut changed, .. } = Remembered::read(dir)?;
     changed.extend(of_broker);
     for (name, value) in changed {
-        records.push(written(of_setting(OF_BROKER, "", &name, Some(&value)))?);
+        records.push(written(of_setting(BROKER, "", &name, Some(&value)))?);
     }
     Ok(records)
 }

@@ -7,7 +7,7 @@ use super::election::{Change, MIN_ISR, NO_LEADER, PartitionState};
 use super::network::CONTROLLERS;
 use super::scheduler::{Key, notify};
 use super::{text, world};
-use crate::controller::resources;
+use crate::configs::resource;
 use bytes::{Bytes, BytesMut};
 use loglane::Uuid;
 use loglane::format::{BatchBuilder, Codec, stamp};
@@ -75,8 +75,8 @@ impl Quorum {
         for (name, feature_level) in FEATURES {
             quorum.add(FeatureLevelRecord { name: text(name), feature_level });
         }
-        quorum.set(resources::BROKER, "", "min.insync.replicas", &MIN_ISR.to_string());
-        quorum.set(resources::GROUP, super::shares::GROUP, "share.auto.offset.reset", "earliest");
+        quorum.set(resource::BROKER, "", "min.insync.replicas", &MIN_ISR.to_string());
+        quorum.set(resource::GROUP, super::shares::GROUP, "share.auto.offset.reset", "earliest");
         quorum
     }
 
@@ -147,7 +147,7 @@ impl Quorum {
         }
         let topic_id = world().random_id();
         self.add(TopicRecord { name: text(name).into(), topic_id });
-        settings.iter().for_each(|(key, value)| self.set(resources::TOPIC, name, key, value));
+        settings.iter().for_each(|(key, value)| self.set(resource::TOPIC, name, key, value));
         for index in 0..count {
             replicas.rotate_left(world().index(3));
             let isr = replicas.iter().copied().filter(|id| self.is_active(*id)).collect();

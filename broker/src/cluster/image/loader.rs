@@ -3,8 +3,8 @@
 #![forbid(unsafe_code)]
 
 use super::Image;
+use super::Policies;
 use crate::cluster::{Fault, MetadataListener};
-use crate::metadata::Policies;
 use crate::sync::{Condvar, Mutex};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -78,14 +78,19 @@ pub(crate) struct Loader<F> {
 
 /// An image that records are added to.
 #[derive(Default)]
-struct Building {
+pub(crate) struct Building {
     image: Image,
     /// While a transaction is open: the image without it.
     before: Option<Image>,
 }
 
 impl Building {
-    fn add(&mut self, record: MetadataRecord) -> Result<(), Fault> {
+    /// An open transaction takes effect as a whole, or not at all.
+    pub(crate) fn committed(&self) -> &Image {
+        self.before.as_ref().unwrap_or(&self.image)
+    }
+
+    pub(crate) fn add(&mut self, record: MetadataRecord) -> Result<(), Fault> {
         use MetadataRecord as M;
         let misplaced = |what| Fault(format!("the metadata log {what}"));
         match (&record, &self.before) {
@@ -149,8 +154,7 @@ impl<F: Fn(&Policies) + Send> MetadataListener for Loader<F> {
     }
 
     fn publish(&mut self) {
-        // An open transaction takes effect as a whole, or not at all.
-        let image = self.log.before.as_ref().unwrap_or(&self.log.image);
+        let image = self.log.committed();
         if !Arc::ptr_eq(&image.policies, &self.published.load().policies) {
             (self.told)(&image.policies);
         }

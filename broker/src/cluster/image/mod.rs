@@ -10,6 +10,7 @@
 //! | `loader.rs` | takes the records in, and publishes an image after whole batches and transactions |
 //! | `topics.rs` | topics with the leaders and replicas of their partitions |
 //! | `nodes.rs` | brokers with their addresses |
+//! | `policies.rs` | settings, users, ACLs and quotas |
 //! | `sharded.rs` | the map that images share |
 //!
 //! An image never changes. The next one shares with it what has stayed the same.
@@ -18,18 +19,19 @@
 
 mod loader;
 mod nodes;
+mod policies;
 mod sharded;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topics;
 
-pub(crate) use loader::{Published, new};
+pub(crate) use loader::{Building, Published, new};
 pub(crate) use nodes::{LOST, Node};
+pub(crate) use policies::Policies;
 pub(crate) use topics::{Partition, Topic};
 
 use super::Fault;
 use crate::endpoint::Endpoint;
-use crate::metadata::Policies;
 use loglane_protocol::messages::register_broker_record::BrokerEndpoint;
 use loglane_protocol::messages::{BrokerId, MetadataRecord, RegisterBrokerRecord};
 use nodes::{Nodes, registered};

@@ -2,9 +2,9 @@
 
 #![forbid(unsafe_code)]
 
+use super::Policies;
 use super::{Image, Published, new};
 use crate::cluster::{Fault, MetadataListener};
-use crate::metadata::Policies;
 use bytes::{Bytes, BytesMut};
 use loglane::Uuid;
 use loglane_protocol::messages::register_broker_record::BrokerEndpoint;

@@ -4,7 +4,7 @@
 
 use super::LocalController;
 use crate::error::Refused;
-use crate::net::Responder;
+use crate::error::refused;
 use crate::security::acl_filter::{ANY, Filter};
 use crate::security::acls::{ALLOW, CLUSTER, DENY, LITERAL, PREFIXED, Rule};
 use crate::security::{Access, CLUSTER_NAME, Operation};
@@ -20,31 +20,24 @@ use loglane_protocol::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse,
 };
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 pub(super) fn create(
-    controller: &Arc<LocalController>,
-    access: Access,
+    controller: &LocalController,
+    access: &Access,
     request: CreateAclsRequest,
-    answer: Responder,
-) {
-    let controller = Arc::clone(controller);
-    Arc::clone(&controller).jobs.run(move || {
-        let wanted: Vec<Result<Rule, Refused>> = request.creations.iter().map(wanted).collect();
-        let added = change(&controller, &access, |rules| {
-            rules.extend(wanted.iter().filter_map(|rule| rule.as_ref().ok()).cloned());
-        });
-        let results = wanted.into_iter().map(|rule| {
-            let result = AclCreationResult::default().with_error_message(None);
-            match added.clone().and(rule) {
-                Ok(_) => result,
-                Err((code, message)) => result
-                    .with_error_code(code.code())
-                    .with_error_message(message.map(StrBytes::from_string)),
-            }
-        });
-        answer.send(&CreateAclsResponse::default().with_results(results.collect()));
+) -> CreateAclsResponse {
+    let wanted: Vec<Result<Rule, Refused>> = request.creations.iter().map(wanted).collect();
+    let added = change(controller, access, |rules| {
+        rules.extend(wanted.iter().filter_map(|rule| rule.as_ref().ok()).cloned());
     });
+    let results = wanted.into_iter().map(|rule| {
+        let result = AclCreationResult::default().with_error_message(None);
+        match added.clone().and(rule) {
+            Ok(_) => result,
+            Err(why) => refused!(result, why),
+        }
+    });
+    CreateAclsResponse::default().with_results(results.collect())
 }
 
 fn wanted(asked: &AclCreation) -> Result<Rule, Refused> {
@@ -81,40 +74,33 @@ fn wanted(asked: &AclCreation) -> Result<Rule, Refused> {
 }
 
 pub(super) fn delete(
-    controller: &Arc<LocalController>,
-    access: Access,
+    controller: &LocalController,
+    access: &Access,
     request: DeleteAclsRequest,
-    answer: Responder,
-) {
-    let controller = Arc::clone(controller);
-    Arc::clone(&controller).jobs.run(move || {
-        let filters: Vec<Filter> = request.filters.into_iter().map(filter_of).collect();
-        let deleted = change(&controller, &access, |rules| {
-            let valid = |filter: &&Filter| filter.check().is_ok();
-            let found = |filter: &Filter| {
-                rules.iter().filter(|rule| filter.matches(rule)).cloned().collect()
-            };
-            let all: Vec<Vec<Rule>> = filters
-                .iter()
-                .map(|filter| if valid(&filter) { found(filter) } else { Vec::new() })
-                .collect();
-            rules.retain(|rule| !all.iter().flatten().any(|deleted| deleted == rule));
-            all
-        });
-        let results = filters.iter().enumerate().map(|(at, filter)| {
-            let result = DeleteAclsFilterResult::default().with_error_message(None);
-            match deleted.as_ref().map_err(Clone::clone).and_then(|all| {
-                filter.check()?;
-                Ok(all.get(at).into_iter().flatten().map(shown).collect())
-            }) {
-                Ok(matching) => result.with_matching_acls(matching),
-                Err((code, message)) => result
-                    .with_error_code(code.code())
-                    .with_error_message(message.map(StrBytes::from_string)),
-            }
-        });
-        answer.send(&DeleteAclsResponse::default().with_filter_results(results.collect()));
+) -> DeleteAclsResponse {
+    let filters: Vec<Filter> = request.filters.into_iter().map(filter_of).collect();
+    let deleted = change(controller, access, |rules| {
+        let valid = |filter: &&Filter| filter.check().is_ok();
+        let found =
+            |filter: &Filter| rules.iter().filter(|rule| filter.matches(rule)).cloned().collect();
+        let all: Vec<Vec<Rule>> = filters
+            .iter()
+            .map(|filter| if valid(&filter) { found(filter) } else { Vec::new() })
+            .collect();
+        rules.retain(|rule| !all.iter().flatten().any(|deleted| deleted == rule));
+        all
     });
+    let results = filters.iter().enumerate().map(|(at, filter)| {
+        let result = DeleteAclsFilterResult::default().with_error_message(None);
+        match deleted.as_ref().map_err(Clone::clone).and_then(|all| {
+            filter.check()?;
+            Ok(all.get(at).into_iter().flatten().map(shown).collect())
+        }) {
+            Ok(matching) => result.with_matching_acls(matching),
+            Err(why) => refused!(result, why),
+        }
+    });
+    DeleteAclsResponse::default().with_filter_results(results.collect())
 }
 
 fn filter_of(asked: DeleteAclsFilter) -> Filter {

@@ -3,34 +3,25 @@
 #![forbid(unsafe_code)]
 
 use super::LocalController;
+use crate::configs::resource::{BROKER, CLIENT_METRICS, GROUP, TOPIC, check_access, refuse};
 use crate::configs::{self, Change, Defaults, Dynamic, Remembered, Source};
-use crate::controller::Envelope;
 use crate::controller::altering::{Altered, Altering, ResourceChanges, check_all};
-use crate::controller::resources::{BROKER, CLIENT_METRICS, GROUP, TOPIC, check_access, refuse};
-use crate::error::{Refused, Unreadable, described};
-use crate::net::Responder;
-use crate::security::Operation;
+use crate::error::{Refused, described};
+use crate::security::{Access, Operation};
 use crate::topics::check_name;
 use loglane_protocol::ResponseError as Code;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// Makes all changes, one resource after the other.
 pub(super) fn alter<R: Altering>(
-    controller: &Arc<LocalController>,
-    request: Envelope,
-    answer: Responder,
-) -> Result<(), Unreadable> {
-    let (asked, access) = (request.read::<R>()?, request.access);
-    let controller = Arc::clone(controller);
-    Arc::clone(&controller).jobs.run(move || {
-        let results = check_all(&asked.wanted(), |wanted| {
-            check_access(&access, Operation::AlterConfigs, wanted.kind, wanted.name)?;
-            alter_one(&controller, wanted, R::IS_WHOLE, asked.only_validates())
-        });
-        answer.send(&asked.answered(results));
-    });
-    Ok(())
+    controller: &LocalController,
+    access: &Access,
+    asked: R,
+) -> R::Response {
+    asked.answered(check_all(&asked.wanted(), |wanted| {
+        check_access(access, Operation::AlterConfigs, wanted.kind, wanted.name)?;
+        alter_one(controller, wanted, R::IS_WHOLE, asked.only_validates())
+    }))
 }
 
 fn alter_one(
@@ -49,14 +40,8 @@ fn alter_one(
             refuse("Default group resources are not allowed.".into())
         }
         GROUP => {
-            let (options, group) = (&controller.options, wanted.name.as_str());
-            controller.group_settings.change(
-                options,
-                group,
-                &wanted.changes()?,
-                is_whole,
-                validate_only,
-            )
+            let (options, group, changes) = (&controller.options, wanted.name, wanted.changes()?);
+            controller.group_settings.change(options, group, &changes, is_whole, validate_only)
         }
         CLIENT_METRICS => refuse("This broker does not collect the metrics of clients.".into()),
         _ => wanted.refuse_kind(),

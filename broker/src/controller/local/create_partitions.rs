@@ -4,36 +4,28 @@
 
 use super::LocalController;
 use super::topics::{PARTITIONS_MAX, check_replicas};
+use crate::error::refused;
 use crate::error::{Refused, described};
-use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
 use loglane_protocol::ResponseError as Code;
-use loglane_protocol::StrBytes;
 use loglane_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use loglane_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use loglane_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
-use std::sync::Arc;
 
 pub(super) fn create(
-    controller: &Arc<LocalController>,
-    access: Access,
+    controller: &LocalController,
+    access: &Access,
     request: CreatePartitionsRequest,
-    answer: Responder,
-) {
-    let controller = Arc::clone(controller);
-    Arc::clone(&controller).admin.run(move || {
-        let results = request.topics.iter().map(|topic| {
-            let result = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
-            match create_some(&controller, &access, topic, request.validate_only) {
-                Ok(()) => result,
-                Err((code, message)) => result
-                    .with_error_code(code.code())
-                    .with_error_message(message.map(StrBytes::from_string)),
-            }
-        });
-        answer.send(&CreatePartitionsResponse::default().with_results(results.collect()));
+) -> CreatePartitionsResponse {
+    let results = request.topics.iter().map(|topic| {
+        let result = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
+        match create_some(controller, access, topic, request.validate_only) {
+            Ok(()) => result,
+            Err(why) => refused!(result, why),
+        }
     });
+    CreatePartitionsResponse::default().with_results(results.collect())
 }
 
 fn create_some(

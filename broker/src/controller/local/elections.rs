@@ -5,6 +5,7 @@
 use super::LocalController;
 use super::topics::check_replicas;
 use crate::error::Refused;
+use crate::error::refused;
 use crate::topics::TopicKey;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -62,9 +63,7 @@ pub(super) fn reassign(
                 .with_error_message(None);
             match one(&topic.name, partition) {
                 Ok(()) => response,
-                Err((code, message)) => response
-                    .with_error_code(code.code())
-                    .with_error_message(message.map(StrBytes::from_string)),
+                Err(why) => refused!(response, why),
             }
         });
         let partitions = partitions.collect();

@@ -23,7 +23,7 @@ use crate::error::{Refused, Unreadable, code_of, described};
 use crate::internal;
 use crate::jobs::Jobs;
 use crate::net::Responder;
-use crate::security::{Operation, Security};
+use crate::security::{Access, Operation, Security};
 use crate::sync::Mutex;
 use crate::topics::{Topic, Topics};
 use features::FEATURES;
@@ -31,7 +31,7 @@ use loglane::Engine;
 use loglane::io::Clock;
 use loglane_protocol::messages::create_topics_request::CreatableTopic;
 use loglane_protocol::messages::{self as kafka, ApiKey, TopicName};
-use loglane_protocol::{ResponseError as Code, VersionRange};
+use loglane_protocol::{Request, ResponseError as Code, VersionRange};
 use std::sync::{Arc, OnceLock};
 use store::TopicStore;
 
@@ -89,6 +89,19 @@ impl LocalController {
         self.on_deletion.get_or_init(|| Box::new(listener));
     }
 
+    /// Reads a request, and has another thread answer it.
+    fn run<R: Request>(
+        self: &Arc<Self>,
+        jobs: &Jobs,
+        request: Envelope,
+        answer: Responder,
+        respond: impl FnOnce(&LocalController, &Access, R) -> R::Response + Send + 'static,
+    ) -> Result<(), Unreadable> {
+        let (this, asked) = (Arc::clone(self), request.read()?);
+        jobs.run(move || answer.send(&respond(&this, &request.access, asked)));
+        Ok(())
+    }
+
     fn topic_deleted(&self, name: &TopicName) {
         self.on_deletion.get().into_iter().for_each(|listener| listener(name));
     }
@@ -125,23 +138,30 @@ impl Controller for LocalController {
             };
         }
         match key {
-            ApiKey::AlterClientQuotas => quotas::alter(&self, access, request.read()?, answer),
+            ApiKey::AlterClientQuotas => self.run(&self.jobs, request, answer, quotas::alter)?,
             ApiKey::AlterConfigs => {
-                configs::alter::<kafka::AlterConfigsRequest>(&self, request, answer)?
+                self.run(&self.jobs, request, answer, configs::alter::<kafka::AlterConfigsRequest>)?
             }
-            ApiKey::IncrementalAlterConfigs => {
-                configs::alter::<kafka::IncrementalAlterConfigsRequest>(&self, request, answer)?;
-            }
+            ApiKey::IncrementalAlterConfigs => self.run(
+                &self.jobs,
+                request,
+                answer,
+                configs::alter::<kafka::IncrementalAlterConfigsRequest>,
+            )?,
             ApiKey::AlterUserScramCredentials => {
-                users::alter(&self, access, request.read()?, answer)
+                self.run(&self.jobs, request, answer, users::alter)?
             }
-            ApiKey::CreateAcls => acls::create(&self, access, request.read()?, answer),
-            ApiKey::DeleteAcls => acls::delete(&self, access, request.read()?, answer),
+            ApiKey::CreateAcls => self.run(&self.jobs, request, answer, acls::create)?,
+            ApiKey::DeleteAcls => self.run(&self.jobs, request, answer, acls::delete)?,
             ApiKey::CreatePartitions => {
-                create_partitions::create(&self, access, request.read()?, answer)
+                self.run(&self.admin, request, answer, create_partitions::create)?
             }
-            ApiKey::CreateTopics => topics::create(&self, access, request.read()?, answer),
-            ApiKey::DeleteTopics => topics::delete(&self, access, request.read()?, answer),
+            ApiKey::CreateTopics => self.run(&self.admin, request, answer, topics::create)?,
+            ApiKey::DeleteTopics => {
+                self.run(&self.admin, request, answer, move |this, access, asked| {
+                    topics::delete(this, access, asked, version)
+                })?
+            }
             ApiKey::AlterPartitionReassignments => at_once!(
                 Alter,
                 AlterPartitionReassignmentsResponse,

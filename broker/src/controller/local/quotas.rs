@@ -3,9 +3,8 @@
 #![forbid(unsafe_code)]
 
 use super::LocalController;
-use crate::controller::resources::refuse;
+use crate::configs::resource::refuse;
 use crate::error::Refused;
-use crate::net::Responder;
 use crate::security::{Access, CLIENT_ID, Entity, IP, Operation, USER, Values};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -13,7 +12,6 @@ use loglane_protocol::messages::alter_client_quotas_request::{EntryData, OpData}
 use loglane_protocol::messages::alter_client_quotas_response as altered;
 use loglane_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 /// Values that a quota may have, and whether they are whole numbers. The first two limit clients here; others are stored for tools.
 const OF_CLIENTS: [(&str, bool); 4] = [
@@ -25,59 +23,55 @@ const OF_CLIENTS: [(&str, bool); 4] = [
 const OF_HOSTS: [(&str, bool); 1] = [("connection_creation_rate", true)];
 
 pub(super) fn alter(
-    controller: &Arc<LocalController>,
-    access: Access,
+    controller: &LocalController,
+    access: &Access,
     request: AlterClientQuotasRequest,
-    answer: Responder,
-) {
-    let controller = Arc::clone(controller);
-    Arc::clone(&controller).jobs.run(move || {
-        let allowed = access.cluster(Operation::AlterConfigs).map_err(|code| (code, None));
-        let mut seen = BTreeSet::new();
-        let wanted: Vec<Result<Entity, Refused>> = request
-            .entries
-            .iter()
-            .map(|entry| {
-                allowed.clone()?;
-                let entity = entity_of(entry)?;
-                entry.ops.iter().try_for_each(|op| check(&entity, op))?;
-                let keys: BTreeSet<&str> = entry.ops.iter().map(|op| op.key.as_str()).collect();
-                match keys.len() == entry.ops.len() && seen.insert(entity.clone()) {
-                    true => Ok(entity),
-                    false => refuse("An entity or a key is there twice".to_owned()),
+) -> AlterClientQuotasResponse {
+    let allowed = access.cluster(Operation::AlterConfigs).map_err(|code| (code, None));
+    let mut seen = BTreeSet::new();
+    let wanted: Vec<Result<Entity, Refused>> = request
+        .entries
+        .iter()
+        .map(|entry| {
+            allowed.clone()?;
+            let entity = entity_of(entry)?;
+            entry.ops.iter().try_for_each(|op| check(&entity, op))?;
+            let keys: BTreeSet<&str> = entry.ops.iter().map(|op| op.key.as_str()).collect();
+            match keys.len() == entry.ops.len() && seen.insert(entity.clone()) {
+                true => Ok(entity),
+                false => refuse("An entity or a key is there twice".to_owned()),
+            }
+        })
+        .collect();
+    let is_to_change = !request.validate_only && wanted.iter().any(Result::is_ok);
+    let changed = if is_to_change {
+        controller.security.quotas.change(|all| {
+            for (wanted, entry) in wanted.iter().zip(&request.entries) {
+                if let Ok(entity) = wanted {
+                    set(all, entity, &entry.ops);
                 }
-            })
-            .collect();
-        let is_to_change = !request.validate_only && wanted.iter().any(Result::is_ok);
-        let changed = if is_to_change {
-            controller.security.quotas.change(|all| {
-                for (wanted, entry) in wanted.iter().zip(&request.entries) {
-                    if let Ok(entity) = wanted {
-                        set(all, entity, &entry.ops);
-                    }
-                }
-            })
-        } else {
-            Ok(())
-        };
-        let changed = changed.map_err(|error| {
-            tracing::error!(%error, "cannot write the file of quotas");
-            (Code::KafkaStorageError, Some("The broker cannot write its quotas".to_owned()))
-        });
-        let entries = request.entries.into_iter().zip(wanted).map(|(entry, wanted)| {
-            let (code, message) = match wanted.and(changed.clone()) {
-                Ok(()) => (0, None),
-                Err((code, message)) => (code.code(), message.map(StrBytes::from_string)),
-            };
-            let entity = entry.entity.into_iter().map(|entity| {
-                let named = altered::EntityData::default().with_entity_type(entity.entity_type);
-                named.with_entity_name(entity.entity_name)
-            });
-            let entry = altered::EntryData::default().with_entity(entity.collect());
-            entry.with_error_code(code).with_error_message(message)
-        });
-        answer.send(&AlterClientQuotasResponse::default().with_entries(entries.collect()));
+            }
+        })
+    } else {
+        Ok(())
+    };
+    let changed = changed.map_err(|error| {
+        tracing::error!(%error, "cannot write the file of quotas");
+        (Code::KafkaStorageError, Some("The broker cannot write its quotas".to_owned()))
     });
+    let entries = request.entries.into_iter().zip(wanted).map(|(entry, wanted)| {
+        let (code, message) = match wanted.and(changed.clone()) {
+            Ok(()) => (0, None),
+            Err((code, message)) => (code.code(), message.map(StrBytes::from_string)),
+        };
+        let entity = entry.entity.into_iter().map(|entity| {
+            let named = altered::EntityData::default().with_entity_type(entity.entity_type);
+            named.with_entity_name(entity.entity_name)
+        });
+        let entry = altered::EntryData::default().with_entity(entity.collect());
+        entry.with_error_code(code).with_error_message(message)
+    });
+    AlterClientQuotasResponse::default().with_entries(entries.collect())
 }
 
 fn set(all: &mut BTreeMap<Entity, Values>, entity: &Entity, ops: &[OpData]) {

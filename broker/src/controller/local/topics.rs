@@ -4,9 +4,9 @@
 
 use super::LocalController;
 use crate::configs::{self, Change, Stored};
+use crate::error::refused;
 use crate::error::{Refused, code_of, described};
 use crate::internal;
-use crate::net::Responder;
 use crate::security::{Access, Operation};
 use crate::topics::{TopicKey, check_name};
 use loglane::Uuid;
@@ -24,56 +24,49 @@ use loglane_protocol::messages::{
     BrokerId, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// Most partitions that one request makes, as with Kafka.
 pub(super) const PARTITIONS_MAX: usize = 10_000;
 
 pub(super) fn create(
-    controller: &Arc<LocalController>,
-    access: Access,
+    controller: &LocalController,
+    access: &Access,
     request: CreateTopicsRequest,
-    answer: Responder,
-) {
-    let controller = Arc::clone(controller);
-    Arc::clone(&controller).admin.run(move || {
-        let counts = request.topics.iter().map(|topic| match topic.assignments.len() {
-            0 => usize::try_from(topic.num_partitions).unwrap_or_default(),
-            count => count,
-        });
-        let is_too_large = counts.fold(0, usize::saturating_add) > PARTITIONS_MAX;
-        let (mut names, mut twice) = (BTreeSet::new(), BTreeSet::new());
-        for topic in &request.topics {
-            if !names.insert(topic.name.as_str()) {
-                twice.insert(topic.name.as_str());
-            }
-        }
-        let topics = request.topics.iter().map(|topic| {
-            let made = if twice.contains(topic.name.as_str()) {
-                refuse(Code::InvalidRequest, "Duplicate topic name.")
-            } else if let Err(code) = access.create_topic(&topic.name) {
-                refuse(code, "Authorization failed.")
-            } else if is_too_large {
-                let message = "Excessively large number of partitions per request.";
-                refuse(Code::PolicyViolation, message)
-            } else {
-                create_one(&controller, topic, request.validate_only)
-            };
-            let result = CreatableTopicResult::default().with_name(topic.name.clone());
-            match made {
-                Ok(Made { id, count, settings }) => result
-                    .with_error_message(None)
-                    .with_topic_id(id)
-                    .with_num_partitions(count)
-                    .with_replication_factor(1)
-                    .with_configs(Some(shown(&controller, &settings))),
-                Err((code, message)) => result
-                    .with_error_code(code.code())
-                    .with_error_message(message.map(StrBytes::from_string)),
-            }
-        });
-        answer.send(&CreateTopicsResponse::default().with_topics(topics.collect()));
+) -> CreateTopicsResponse {
+    let counts = request.topics.iter().map(|topic| match topic.assignments.len() {
+        0 => usize::try_from(topic.num_partitions).unwrap_or_default(),
+        count => count,
     });
+    let is_too_large = counts.fold(0, usize::saturating_add) > PARTITIONS_MAX;
+    let (mut names, mut twice) = (BTreeSet::new(), BTreeSet::new());
+    for topic in &request.topics {
+        if !names.insert(topic.name.as_str()) {
+            twice.insert(topic.name.as_str());
+        }
+    }
+    let topics = request.topics.iter().map(|topic| {
+        let made = if twice.contains(topic.name.as_str()) {
+            refuse(Code::InvalidRequest, "Duplicate topic name.")
+        } else if let Err(code) = access.create_topic(&topic.name) {
+            refuse(code, "Authorization failed.")
+        } else if is_too_large {
+            let message = "Excessively large number of partitions per request.";
+            refuse(Code::PolicyViolation, message)
+        } else {
+            create_one(controller, topic, request.validate_only)
+        };
+        let result = CreatableTopicResult::default().with_name(topic.name.clone());
+        match made {
+            Ok(Made { id, count, settings }) => result
+                .with_error_message(None)
+                .with_topic_id(id)
+                .with_num_partitions(count)
+                .with_replication_factor(1)
+                .with_configs(Some(shown(controller, &settings))),
+            Err(why) => refused!(result, why),
+        }
+    });
+    CreateTopicsResponse::default().with_topics(topics.collect())
 }
 
 /// A topic that was made, or would have been.
@@ -221,43 +214,33 @@ fn refuse<T>(code: Code, message: &str) -> Result<T, Refused> {
 }
 
 pub(super) fn delete(
-    controller: &Arc<LocalController>,
-    access: Access,
+    controller: &LocalController,
+    access: &Access,
     request: DeleteTopicsRequest,
-    answer: Responder,
-) {
-    let controller = Arc::clone(controller);
-    let may_delete = controller.options.delete_topics;
-    let disabled = match answer.version() {
-        ..3 => Code::InvalidRequest,
-        _ => Code::TopicDeletionDisabled,
-    };
-    Arc::clone(&controller).admin.run(move || {
-        let by_name = request.topic_names.into_iter();
-        let by_name = by_name.map(|name| DeleteTopicState::default().with_name(Some(name)));
-        let responses = request.topics.into_iter().chain(by_name).map(|topic| {
-            let name = topic.name.as_ref().map_or("", |name| name.as_str());
-            let found = controller.topics.find_allowed(
-                &access,
-                Operation::Delete,
-                TopicKey::of(name, topic.topic_id),
-            );
-            let found = if may_delete { found } else { Err(disabled) };
-            let result = DeletableTopicResult::default().with_topic_id(topic.topic_id);
-            match found {
-                Ok(found) => {
-                    let result = result.with_name(Some(found.name.clone())).with_topic_id(found.id);
-                    match controller.store.delete(&found) {
-                        Ok(()) => {
-                            controller.topic_deleted(&found.name);
-                            result
-                        }
-                        Err(error) => result.with_error_code(code_of(&error).code()),
+    version: i16,
+) -> DeleteTopicsResponse {
+    let disabled = if version < 3 { Code::InvalidRequest } else { Code::TopicDeletionDisabled };
+    let by_name = request.topic_names.into_iter();
+    let by_name = by_name.map(|name| DeleteTopicState::default().with_name(Some(name)));
+    let responses = request.topics.into_iter().chain(by_name).map(|topic| {
+        let name = topic.name.as_ref().map_or("", |name| name.as_str());
+        let key = TopicKey::of(name, topic.topic_id);
+        let found = controller.topics.find_allowed(access, Operation::Delete, key);
+        let found = if controller.options.delete_topics { found } else { Err(disabled) };
+        let result = DeletableTopicResult::default().with_topic_id(topic.topic_id);
+        match found {
+            Ok(found) => {
+                let result = result.with_name(Some(found.name.clone())).with_topic_id(found.id);
+                match controller.store.delete(&found) {
+                    Ok(()) => {
+                        controller.topic_deleted(&found.name);
+                        result
                     }
+                    Err(error) => result.with_error_code(code_of(&error).code()),
                 }
-                Err(code) => result.with_name(topic.name).with_error_code(code.code()),
             }
-        });
-        answer.send(&DeleteTopicsResponse::default().with_responses(responses.collect()));
+            Err(code) => result.with_name(topic.name).with_error_code(code.code()),
+        }
     });
+    DeleteTopicsResponse::default().with_responses(responses.collect())
 }

@@ -4,7 +4,7 @@
 
 use super::LocalController;
 use crate::error::Refused;
-use crate::net::Responder;
+use crate::error::refused;
 use crate::security::users::{MECHANISMS, unreadable};
 use crate::security::{Access, Credential, Credentials, ITERATIONS, Mechanism, Operation};
 use loglane_protocol::ResponseError as Code;
@@ -15,52 +15,45 @@ use loglane_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
 };
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 pub(super) fn alter(
-    controller: &Arc<LocalController>,
-    access: Access,
+    controller: &LocalController,
+    access: &Access,
     request: AlterUserScramCredentialsRequest,
-    answer: Responder,
-) {
-    let controller = Arc::clone(controller);
-    Arc::clone(&controller).jobs.run(move || {
-        let deleted = request.deletions.iter().map(|deletion| &deletion.name);
-        let names = deleted.chain(request.upsertions.iter().map(|upsertion| &upsertion.name));
-        let mut results: BTreeMap<StrBytes, Result<(), Refused>> = BTreeMap::new();
-        for name in names.cloned() {
-            let twice = "A user credential cannot be altered twice in the same request";
-            let first = access.cluster(Operation::Alter).map_err(|code| (code, None));
-            results
-                .entry(name)
-                .and_modify(|result| *result = refuse(Code::DuplicateResource, twice))
-                .or_insert(first);
+) -> AlterUserScramCredentialsResponse {
+    let deleted = request.deletions.iter().map(|deletion| &deletion.name);
+    let names = deleted.chain(request.upsertions.iter().map(|upsertion| &upsertion.name));
+    let mut results: BTreeMap<StrBytes, Result<(), Refused>> = BTreeMap::new();
+    for name in names.cloned() {
+        let twice = "A user credential cannot be altered twice in the same request";
+        let first = access.cluster(Operation::Alter).map_err(|code| (code, None));
+        results
+            .entry(name)
+            .and_modify(|result| *result = refuse(Code::DuplicateResource, twice))
+            .or_insert(first);
+    }
+    let changed = controller.security.users.change(|users| {
+        // Whoever is asked for twice has an error already, so each name that is left comes once.
+        for deletion in &request.deletions {
+            if let Some(result @ Ok(())) = results.get_mut(&deletion.name) {
+                *result = delete(users, &deletion.name, deletion.mechanism);
+            }
         }
-        let changed = controller.security.users.change(|users| {
-            // Whoever is asked for twice has an error already, so each name that is left comes once.
-            for deletion in &request.deletions {
-                if let Some(result @ Ok(())) = results.get_mut(&deletion.name) {
-                    *result = delete(users, &deletion.name, deletion.mechanism);
-                }
+        for upsertion in &request.upsertions {
+            if let Some(result @ Ok(())) = results.get_mut(&upsertion.name) {
+                *result = set(users, upsertion);
             }
-            for upsertion in &request.upsertions {
-                if let Some(result @ Ok(())) = results.get_mut(&upsertion.name) {
-                    *result = set(users, upsertion);
-                }
-            }
-            Ok(())
-        });
-        let results = results.into_iter().map(|(name, result)| {
-            let altered = AlterUserScramCredentialsResult::default().with_user(name);
-            match changed.as_ref().map_err(unreadable).and(result) {
-                Ok(()) => altered.with_error_message(None),
-                Err((code, message)) => altered
-                    .with_error_code(code.code())
-                    .with_error_message(message.map(StrBytes::from_string)),
-            }
-        });
-        answer.send(&AlterUserScramCredentialsResponse::default().with_results(results.collect()));
+        }
+        Ok(())
     });
+    let results = results.into_iter().map(|(name, result)| {
+        let altered = AlterUserScramCredentialsResult::default().with_user(name);
+        match changed.as_ref().map_err(unreadable).and(result) {
+            Ok(()) => altered.with_error_message(None),
+            Err(why) => refused!(altered, why),
+        }
+    });
+    AlterUserScramCredentialsResponse::default().with_results(results.collect())
 }
 
 type AllUsers = BTreeMap<String, Credentials>;

@@ -7,10 +7,10 @@
 mod auto_topic_creation;
 
 use super::altering::{Altering, ResourceChanges, check_all};
-use super::resources::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
 use super::{Controller, Envelope, Requester};
 use crate::Options;
 use crate::cluster::{ClusterBroker, FEATURES};
+use crate::configs::resource::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::configs::{Dynamic, Setting, Values, of_clusters_topic};
 use crate::error::{Refused, Unreadable};
 use crate::internal::is_internal;

@@ -1,13 +1,16 @@
-//! What administrators have set in a cluster: settings, users, rules (ACLs) and quotas.
+//! What administrators have set in a cluster: settings, users, ACLs and quotas (Kafka: `ConfigurationsImage`, `ScramImage`, `AclsImage`, `ClientQuotasImage`).
 
 #![forbid(unsafe_code)]
 
-use super::record::{OF_BROKER, OF_GROUP, OF_TOPIC, credential, entity, mechanism, rule};
+use crate::configs::resource::{BROKER, GROUP, TOPIC};
 use crate::configs::{OfGroups, Source, Values};
 use crate::security::acls::Rule;
-use crate::security::{self, Credentials, Entity, Security};
+use crate::security::users::MECHANISMS;
+use crate::security::{self, Credential, Credentials, Entity, Mechanism, Security};
 use loglane::Uuid;
-use loglane_protocol::messages::MetadataRecord;
+use loglane_protocol::messages::{
+    AccessControlEntryRecord, ClientQuotaRecord, MetadataRecord, UserScramCredentialRecord,
+};
 use std::collections::BTreeMap;
 
 static NONE: Values = Values::new();
@@ -75,17 +78,17 @@ impl Policies {
 
     /// Forgets the settings of a topic that was deleted.
     pub(crate) fn topic_removed(&mut self, name: &str) {
-        self.settings.remove(&(OF_TOPIC, name.to_owned()));
+        self.settings.remove(&(TOPIC, name.to_owned()));
     }
 
     /// The settings that a topic has of its own.
     pub(crate) fn of_topic(&self, name: &str) -> &Values {
-        self.settings.get(&(OF_TOPIC, name.to_owned())).unwrap_or(&NONE)
+        self.settings.get(&(TOPIC, name.to_owned())).unwrap_or(&NONE)
     }
 
     /// What was changed for a broker, and for all brokers.
     pub(crate) fn of_broker(&self, id: i32) -> [(Source, &Values); 2] {
-        let of = |name: String| self.settings.get(&(OF_BROKER, name)).unwrap_or(&NONE);
+        let of = |name: String| self.settings.get(&(BROKER, name)).unwrap_or(&NONE);
         [(Source::Changed, of(id.to_string())), (Source::ChangedForAll, of(String::new()))]
     }
 
@@ -93,7 +96,7 @@ impl Policies {
     pub(crate) fn take_effect(&self, security: &Security, groups: &OfGroups) {
         let rules = self.rules.values().cloned().collect();
         security.tell(self.users.clone(), rules, self.quotas.clone());
-        let of_groups = self.settings_of(OF_GROUP);
+        let of_groups = self.settings_of(GROUP);
         groups.tell(of_groups.map(|(group, values)| (group.to_owned(), values.clone())).collect());
     }
 
@@ -103,4 +106,42 @@ impl Policies {
         let of_kind = of_kind.take_while(move |((of, _), _)| *of == kind);
         of_kind.map(|((_, name), values)| (name.as_str(), values))
     }
+}
+
+fn credential(record: &UserScramCredentialRecord) -> Credential {
+    Credential {
+        iterations: record.iterations.cast_unsigned(),
+        salt: record.salt.to_vec(),
+        stored_key: record.stored_key.to_vec(),
+        server_key: record.server_key.to_vec(),
+    }
+}
+
+fn rule(record: &AccessControlEntryRecord) -> Rule {
+    Rule {
+        resource_type: record.resource_type,
+        resource_name: record.resource_name.to_string(),
+        pattern_type: record.pattern_type,
+        principal: record.principal.to_string(),
+        host: record.host.to_string(),
+        operation: record.operation,
+        permission: record.permission_type,
+    }
+}
+
+fn entity(record: &ClientQuotaRecord) -> Entity {
+    let parts = record.entity.iter();
+    parts
+        .map(|part| {
+            let name = part.entity_name.as_ref().map(ToString::to_string);
+            (part.entity_type.to_string(), name)
+        })
+        .collect()
+}
+
+fn mechanism(number: i8) -> Result<Mechanism, String> {
+    let known = MECHANISMS.iter().find(|(known, _)| *known == number).map(|(_, one)| *one);
+    known.ok_or_else(|| {
+        format!("a user has a password for the mechanism {number}, which is not known")
+    })
 }
