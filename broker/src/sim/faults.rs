@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::brokers::{CAPACITY, DIR, Node};
-use super::clients::{UNCLEAN, any_broker};
+use super::clients::{COMPACTED, UNCLEAN, any_broker};
 use super::network::{BROKERS, NODES};
 use super::producers::produce_some;
 use super::scheduler::{Key, notify, sleep};
@@ -161,20 +161,7 @@ impl World {
                 self.damage(node);
             }
             UncleanElection => self.elect_uncleanly(time),
-            LongAbsence if node == self.plan.victim => {}
-            LongAbsence => {
-                BROKERS
-                    .iter()
-                    .filter(|other| **other != node)
-                    .for_each(|other| self.block(*other, node, ms(1_000)));
-                sleep(ms(1_000));
-                self.crash(node, false, ms(60_000));
-                sleep(ms(7_000));
-                self.inject(WipedDisk);
-                sleep(DURATION_MAX + ms(1_000));
-                self.crash(BROKERS.iter().sum::<usize>() - node - self.plan.victim, false, time);
-                self.node(node, |it| it.down_until = self.now.get() + ms(2_500));
-            }
+            LongAbsence => self.keep_a_leader_away(time),
         }
     }
 
@@ -195,6 +182,23 @@ impl World {
             self.crash(node, false, time.max(ms(3_000)));
         }
         self.node(lagging, |it| it.down_until = Duration::ZERO);
+    }
+
+    fn keep_a_leader_away(&self, time: Duration) {
+        let leader = self.quorum.borrow().partition(COMPACTED, 0).map(|state| state.leader.0);
+        let leader = leader.and_then(|id| usize::try_from(id).ok()).unwrap_or_else(any_broker);
+        let others = BROKERS.into_iter().filter(|node| *node != leader);
+        let third = others.clone().find(|node| *node != self.plan.victim);
+        let Some(third) = third.filter(|_| leader != self.plan.victim) else { return };
+        others.for_each(|other| self.block(other, leader, ms(1_000)));
+        sleep(ms(1_000));
+        self.crash(leader, false, ms(60_000));
+        sleep(ms(6_000));
+        self.inject(WipedDisk);
+        sleep(DURATION_MAX + ms(1_000));
+        // The victim is elected.
+        self.crash(third, false, time.max(ms(4_000)));
+        self.node(leader, |it| it.down_until = self.now.get() + ms(2_500));
     }
 
     /// Cuts the power of the victim, and in one of three cases that of all brokers.
