@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::share::{self, QueueRules};
-use super::topic::{Key, Kind};
+use super::share::{self, COUNT, QueueRules};
+use super::topic::{Key, Kind, key};
 use super::{Change, Options, Setting, Source, StreamsRules, broker, group_limits};
 use crate::error::Refused;
 use crate::store::Store;
@@ -15,78 +15,33 @@ use std::str::FromStr;
 use std::time::Duration;
 
 const FILE: &str = "loglane-groups.json";
-const COUNT: Kind = Kind::Int(1, i32::MAX as i64);
 const SOME: Kind = Kind::Int(0, i32::MAX as i64);
 
-const fn key(
-    name: &'static str,
-    kind: Kind,
-    of_broker: &'static str,
-    documentation: &'static str,
-) -> Key {
-    Key { name, kind, default: "", of_broker, documentation }
-}
+const HEARTBEAT: &str = "consumer.heartbeat.interval.ms";
+const SESSION: &str = "consumer.session.timeout.ms";
+const STREAMS_INTERVAL: &str = "streams.assignment.interval.ms";
+const STREAMS_HEARTBEAT: &str = "streams.heartbeat.interval.ms";
+const STREAMS_DELAY: &str = "streams.initial.rebalance.delay.ms";
+const STREAMS_STANDBYS: &str = "streams.num.standby.replicas";
+const STREAMS_SESSION: &str = "streams.session.timeout.ms";
 
-const HEARTBEAT: Key = key(
-    "consumer.heartbeat.interval.ms",
-    COUNT,
-    "group.consumer.heartbeat.interval.ms",
-    "Members of the consumer protocol send a heartbeat this often.",
-);
-const SESSION: Key = key(
-    "consumer.session.timeout.ms",
-    COUNT,
-    "group.consumer.session.timeout.ms",
-    "A member of the consumer protocol is removed after this long without a heartbeat.",
-);
-const STREAMS_INTERVAL: Key = key(
-    "streams.assignment.interval.ms",
-    SOME,
-    "group.streams.assignment.interval.ms",
-    "A group of Kafka Streams gets a new assignment of tasks at most this often.",
-);
-const STREAMS_HEARTBEAT: Key = key(
-    "streams.heartbeat.interval.ms",
-    COUNT,
-    "group.streams.heartbeat.interval.ms",
-    "Members of a group of Kafka Streams send a heartbeat this often.",
-);
-const STREAMS_DELAY: Key = key(
-    "streams.initial.rebalance.delay.ms",
-    SOME,
-    "group.streams.initial.rebalance.delay.ms",
-    "A new group of Kafka Streams waits this long for more members before it assigns tasks.",
-);
-const STREAMS_STANDBYS: Key = key(
-    "streams.num.standby.replicas",
-    SOME,
-    "group.streams.num.standby.replicas",
-    "The number of other processes that keep a copy of each task with state.",
-);
-const STREAMS_SESSION: Key = key(
-    "streams.session.timeout.ms",
-    COUNT,
-    "group.streams.session.timeout.ms",
-    "A member of a group of Kafka Streams is removed after this long without a heartbeat.",
-);
-const KEYS: [Key; 7] = [
-    HEARTBEAT,
-    SESSION,
-    STREAMS_INTERVAL,
-    STREAMS_HEARTBEAT,
-    STREAMS_DELAY,
-    STREAMS_STANDBYS,
-    STREAMS_SESSION,
+#[rustfmt::skip]
+const KEYS: &[Key] = &[
+    key(HEARTBEAT, COUNT, "", "group.consumer.heartbeat.interval.ms",
+        "Members of the consumer protocol send a heartbeat this often."),
+    key(SESSION, COUNT, "", "group.consumer.session.timeout.ms",
+        "A member of the consumer protocol is removed after this long without a heartbeat."),
+    key(STREAMS_INTERVAL, SOME, "", "group.streams.assignment.interval.ms",
+        "A group of Kafka Streams gets a new assignment of tasks at most this often."),
+    key(STREAMS_HEARTBEAT, COUNT, "", "group.streams.heartbeat.interval.ms",
+        "Members of a group of Kafka Streams send a heartbeat this often."),
+    key(STREAMS_DELAY, SOME, "", "group.streams.initial.rebalance.delay.ms",
+        "A new group of Kafka Streams waits this long for more members before it assigns tasks."),
+    key(STREAMS_STANDBYS, SOME, "", "group.streams.num.standby.replicas",
+        "The number of other processes that keep a copy of each task with state."),
+    key(STREAMS_SESSION, COUNT, "", "group.streams.session.timeout.ms",
+        "A member of a group of Kafka Streams is removed after this long without a heartbeat."),
 ];
-
-const fn for_tools(
-    name: &'static str,
-    kind: Kind,
-    default: &'static str,
-    documentation: &'static str,
-) -> Key {
-    Key { name, kind, default, of_broker: "", documentation }
-}
 
 const AT_ONCE: &str =
     "Stored for tools. The broker assigns partitions as soon as something has changed.";
@@ -97,16 +52,16 @@ const NO_WARM_UP: &str = "Stored for tools. The broker assigns no warm-up tasks.
 /// Settings of Kafka that tune how assignments are computed.
 #[rustfmt::skip]
 const FOR_TOOLS: &[Key] = &[
-    for_tools("consumer.assignment.interval.ms", SOME, "1000", AT_ONCE),
-    for_tools("consumer.assignor.offload.enable", Kind::Truth, "true", OWN_THREADS),
-    for_tools("share.assignment.interval.ms", SOME, "1000", AT_ONCE),
-    for_tools("share.assignor.offload.enable", Kind::Truth, "true", OWN_THREADS),
-    for_tools("streams.acceptable.recovery.lag", Kind::Long(0), "10000", NO_WARM_UP),
-    for_tools("streams.assignor.name", Kind::OneOf(&["sticky"]), "sticky", "Stored for tools. The broker has one assignor of tasks."),
-    for_tools("streams.assignor.offload.enable", Kind::Truth, "true", OWN_THREADS),
-    for_tools("streams.num.warmup.replicas", SOME, "2", NO_WARM_UP),
-    for_tools("streams.rack.aware.assignment.tags", Kind::Text, "", "Stored for tools. The broker does not place tasks by tags."),
-    for_tools("streams.task.offset.interval.ms", COUNT, "60000", NO_WARM_UP),
+    key("consumer.assignment.interval.ms", SOME, "1000", "", AT_ONCE),
+    key("consumer.assignor.offload.enable", Kind::Truth, "true", "", OWN_THREADS),
+    key("share.assignment.interval.ms", SOME, "1000", "", AT_ONCE),
+    key("share.assignor.offload.enable", Kind::Truth, "true", "", OWN_THREADS),
+    key("streams.acceptable.recovery.lag", Kind::Long(0), "10000", "", NO_WARM_UP),
+    key("streams.assignor.name", Kind::OneOf(&["sticky"]), "sticky", "", "Stored for tools. The broker has one assignor of tasks."),
+    key("streams.assignor.offload.enable", Kind::Truth, "true", "", OWN_THREADS),
+    key("streams.num.warmup.replicas", SOME, "2", "", NO_WARM_UP),
+    key("streams.rack.aware.assignment.tags", Kind::Text, "", "", "Stored for tools. The broker does not place tasks by tags."),
+    key("streams.task.offset.interval.ms", COUNT, "60000", "", NO_WARM_UP),
 ];
 
 fn keys() -> impl Iterator<Item = &'static Key> {
@@ -212,20 +167,17 @@ impl OfGroups {
                 .try_for_each(|(name, change)| apply(options, &mut values, name, *change))?;
             let [heartbeat, session] = times_of(Some(&values), options);
             if session <= heartbeat {
-                let why = format!("{} must be greater than {}", SESSION.name, HEARTBEAT.name);
+                let why = format!("{SESSION} must be greater than {HEARTBEAT}");
                 return Err(Failed::refused(why));
             }
             let streams = streams_of(Some(&values), options);
             if streams.session_timeout_ms <= streams.heartbeat_interval_ms.into() {
-                let why = format!(
-                    "{} must be greater than {}",
-                    STREAMS_SESSION.name, STREAMS_HEARTBEAT.name
-                );
+                let why = format!("{STREAMS_SESSION} must be greater than {STREAMS_HEARTBEAT}");
                 return Err(Failed::refused(why));
             }
-            let asks_for_standbys = values.contains_key(STREAMS_STANDBYS.name);
+            let asks_for_standbys = values.contains_key(STREAMS_STANDBYS);
             if asks_for_standbys && streams.standbys > streams.standbys_max {
-                let (name, max) = (STREAMS_STANDBYS.name, streams.standbys_max);
+                let (name, max) = (STREAMS_STANDBYS, streams.standbys_max);
                 let why =
                     format!("{name} is at most {max} here (group.streams.max.standby.replicas)");
                 return Err(Failed::refused(why));
@@ -281,28 +233,28 @@ impl From<io::Error> for Failed {
 
 /// What is set, or holds for all groups.
 fn times_of(values: Option<&Values>, options: &Options) -> [Duration; 2] {
-    let time = |key: &Key, default: Duration| {
-        let set = values.and_then(|values| values.get(key.name)?.parse().ok());
+    let time = |name: &str, default: Duration| {
+        let set = values.and_then(|values| values.get(name)?.parse().ok());
         set.map_or(default, Duration::from_millis)
     };
     [
-        time(&HEARTBEAT, options.group_consumer_heartbeat_interval),
-        time(&SESSION, options.group_consumer_session_timeout),
+        time(HEARTBEAT, options.group_consumer_heartbeat_interval),
+        time(SESSION, options.group_consumer_session_timeout),
     ]
 }
 
 fn streams_of(values: Option<&Values>, options: &Options) -> StreamsRules {
     let rules = options.streams;
     let Some(values) = values else { return rules };
-    fn set<T: FromStr>(values: &Values, key: &Key, default: T) -> T {
-        values.get(key.name).and_then(|value| value.parse().ok()).unwrap_or(default)
+    fn set<T: FromStr>(values: &Values, name: &str, default: T) -> T {
+        values.get(name).and_then(|value| value.parse().ok()).unwrap_or(default)
     }
     StreamsRules {
-        session_timeout_ms: set(values, &STREAMS_SESSION, rules.session_timeout_ms),
-        heartbeat_interval_ms: set(values, &STREAMS_HEARTBEAT, rules.heartbeat_interval_ms),
-        initial_delay_ms: set(values, &STREAMS_DELAY, rules.initial_delay_ms),
-        assignment_interval_ms: set(values, &STREAMS_INTERVAL, rules.assignment_interval_ms),
-        standbys: set(values, &STREAMS_STANDBYS, rules.standbys),
+        session_timeout_ms: set(values, STREAMS_SESSION, rules.session_timeout_ms),
+        heartbeat_interval_ms: set(values, STREAMS_HEARTBEAT, rules.heartbeat_interval_ms),
+        initial_delay_ms: set(values, STREAMS_DELAY, rules.initial_delay_ms),
+        assignment_interval_ms: set(values, STREAMS_INTERVAL, rules.assignment_interval_ms),
+        standbys: set(values, STREAMS_STANDBYS, rules.standbys),
         ..rules
     }
 }

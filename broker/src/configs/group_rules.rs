@@ -50,12 +50,7 @@ pub(crate) enum MigrationPolicy {
 }
 
 impl MigrationPolicy {
-    const ALL: [MigrationPolicy; 4] = [
-        MigrationPolicy::Bidirectional,
-        MigrationPolicy::Upgrade,
-        MigrationPolicy::Downgrade,
-        MigrationPolicy::Disabled,
-    ];
+    const ALL: [Self; 4] = [Self::Bidirectional, Self::Upgrade, Self::Downgrade, Self::Disabled];
     pub(crate) const NAMES: &'static [&'static str] =
         &["bidirectional", "upgrade", "downgrade", "disabled"];
 
@@ -64,12 +59,7 @@ impl MigrationPolicy {
     }
 
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            MigrationPolicy::Bidirectional => "bidirectional",
-            MigrationPolicy::Upgrade => "upgrade",
-            MigrationPolicy::Downgrade => "downgrade",
-            MigrationPolicy::Disabled => "disabled",
-        }
+        Self::NAMES.get(self as usize).copied().unwrap_or_default()
     }
 
     pub(crate) fn upgrades(self) -> bool {

@@ -3,22 +3,12 @@
 #![forbid(unsafe_code)]
 
 use super::Values;
-use super::topic::{Key, Kind};
+use super::topic::{Key, Kind, key};
 use loglane::Isolation;
 use std::str::FromStr;
 
-const COUNT: Kind = Kind::Int(1, i32::MAX as i64);
+pub(super) const COUNT: Kind = Kind::Int(1, i32::MAX as i64);
 pub(super) const DELIVERIES: Kind = Kind::Int(2, i16::MAX as i64);
-
-const fn key(
-    name: &'static str,
-    kind: Kind,
-    default: &'static str,
-    of_broker: &'static str,
-    documentation: &'static str,
-) -> Key {
-    Key { name, kind, default, of_broker, documentation }
-}
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[

@@ -53,7 +53,7 @@ pub(super) struct Key {
     pub(super) documentation: &'static str,
 }
 
-const fn key(
+pub(super) const fn key(
     name: &'static str,
     kind: Kind,
     default: &'static str,
