@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use crate::runtime::{self, JoinHandle};
-use crate::sync::{Condvar, Mutex, MutexGuard};
+use crate::sync::{Condvar, Mutex};
 use crate::threads::Threads;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ impl Jobs {
     }
 
     fn run_at(&self, due: Instant, job: impl FnOnce() + Send + 'static) {
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         let number = state.next;
         state.next += 1;
         state.due.insert((due, number), Box::new(job));
@@ -63,7 +63,7 @@ impl Jobs {
 
     /// Waits for the jobs that are due.
     pub(crate) fn end(&self) {
-        self.shared.state().is_over = true;
+        self.shared.state.lock().is_over = true;
         self.shared.changed.notify_one();
         let thread = self.thread.lock().take();
         if let Some(thread) = thread {
@@ -75,18 +75,14 @@ impl Jobs {
 impl Drop for Jobs {
     /// Ends the thread of a server that did not start. This may be the same thread, so nothing waits for its end.
     fn drop(&mut self) {
-        self.shared.state().is_over = true;
+        self.shared.state.lock().is_over = true;
         self.shared.changed.notify_one();
     }
 }
 
 impl Shared {
-    fn state(&self) -> MutexGuard<'_, JobQueue> {
-        self.state.lock()
-    }
-
     fn run(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         loop {
             let now = runtime::now();
             let first = state.due.first_key_value().map(|((due, _), _)| *due);
@@ -97,7 +93,7 @@ impl Shared {
                     if let Some((_, job)) = job {
                         job();
                     }
-                    self.state()
+                    self.state.lock()
                 }
                 _ if state.is_over => return state.due.clear(),
                 Some(due) => self.changed.wait_timeout(state, due - now).0,

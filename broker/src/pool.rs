@@ -4,7 +4,7 @@
 #![forbid(unsafe_code)]
 
 use crate::runtime::JoinHandle;
-use crate::sync::{Condvar, Mutex, MutexGuard};
+use crate::sync::{Condvar, Mutex};
 use crate::threads::Threads;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -64,7 +64,7 @@ impl Pool {
     }
 
     fn add(&self, job: Job, queue: impl FnOnce(&mut PoolState) -> &mut VecDeque<(u64, Job)>) {
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         if state.is_over {
             return;
         }
@@ -97,7 +97,7 @@ impl Pool {
 
     /// Waits for the jobs that have begun, and drops the others.
     pub(crate) fn end(&self) {
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         state.is_over = true;
         let jobs = (std::mem::take(&mut state.jobs), std::mem::take(&mut state.reads));
         let threads = std::mem::take(&mut state.threads);
@@ -111,17 +111,13 @@ impl Pool {
 }
 
 impl Shared {
-    fn state(&self) -> MutexGuard<'_, PoolState> {
-        self.state.lock()
-    }
-
     fn work(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         while !state.is_over {
             if let Some((job, is_read)) = state.take() {
                 drop(state);
                 job();
-                state = self.state();
+                state = self.state.lock();
                 state.reading -= usize::from(is_read);
                 continue;
             }
@@ -137,10 +133,10 @@ impl Shared {
     }
 
     fn run_next(&self) {
-        let job = self.state().take();
+        let job = self.state.lock().take();
         if let Some((job, is_read)) = job {
             job();
-            self.state().reading -= usize::from(is_read);
+            self.state.lock().reading -= usize::from(is_read);
         }
     }
 }

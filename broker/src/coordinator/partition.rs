@@ -133,7 +133,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
         // The context exists until the last request has ended.
         let Some(context) = self.context.upgrade() else { return };
         let is_here = self.is_here();
-        let mut inbox = self.inbox();
+        let mut inbox = self.inbox.lock();
         match inbox.phase.take_if(|phase| is_here && matches!(phase, Phase::Loaded(_))) {
             // No other task waits or runs.
             Some(Phase::Loaded(mut loaded)) => {
@@ -164,12 +164,12 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
 
     /// Whether the partition is loaded. While a thread handles events, this is true as well.
     pub(crate) fn is_loaded(&self) -> bool {
-        matches!(self.inbox().phase, None | Some(Phase::Loaded(_)))
+        matches!(self.inbox.lock().phase, None | Some(Phase::Loaded(_)))
     }
 
     /// Whether no task has had the partition loaded, or the last attempt has failed.
     pub(super) fn is_unloaded(&self) -> bool {
-        matches!(self.inbox().phase, Some(Phase::Unloaded))
+        matches!(self.inbox.lock().phase, Some(Phase::Unloaded))
     }
 
     /// Fails the tasks that wait until the partition is loaded, since the broker stops.
@@ -182,10 +182,6 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
         self.notify(Event::Resign);
     }
 
-    fn inbox(&self) -> MutexGuard<'_, Inbox<S>> {
-        self.inbox.lock()
-    }
-
     fn shard_context<'a>(
         self: &'a Arc<Self>,
         context: &'a Arc<Context>,
@@ -196,7 +192,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
 
     fn notify(self: &Arc<Self>, event: Event<S>) {
         if let Some(context) = self.context.upgrade() {
-            self.post(&context, self.inbox(), event);
+            self.post(&context, self.inbox.lock(), event);
         }
     }
 
@@ -216,7 +212,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
     /// Handles events until there are none.
     fn work(self: &Arc<Self>, context: &Arc<Context>, mut phase: Phase<S>) {
         loop {
-            let mut inbox = self.inbox();
+            let mut inbox = self.inbox.lock();
             let Some(event) = inbox.events.pop_front() else {
                 inbox.phase = Some(phase);
                 return;
@@ -255,7 +251,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
             }
             (Phase::Loading(tasks), Event::Loaded(Ok(mut loaded))) => {
                 // The tasks that have waited come before those that `begin` adds.
-                let mut inbox = self.inbox();
+                let mut inbox = self.inbox.lock();
                 tasks.into_iter().rev().for_each(|task| inbox.events.push_front(Event::Task(task)));
                 drop(inbox);
                 S::on_loaded(&mut self.shard_context(context, &mut loaded));
@@ -301,7 +297,7 @@ impl<S: CoordinatorShard> CoordinatorPartition<S> {
         let read = move |committed: Result<(), Code>| {
             Arc::clone(&context.disk).read(move || {
                 let loaded = committed.and_then(|()| this.load(&context)).map_err(coordinator_code);
-                this.post(&context, this.inbox(), Event::Loaded(loaded));
+                this.post(&context, this.inbox.lock(), Event::Loaded(loaded));
             });
         };
         match self.elected() {

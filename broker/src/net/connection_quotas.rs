@@ -12,7 +12,7 @@ use super::outbox::Mail;
 use super::rate::Rate;
 use super::{Loops, Outbox};
 use crate::collections::HashMap;
-use crate::sync::{Mutex, MutexGuard};
+use crate::sync::Mutex;
 use crate::{Error, Listener, Options};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -116,7 +116,7 @@ impl ConnectionQuotas {
 
     /// Lets clients in. Until now they have waited: a member of a cluster would have told them that their topics do not exist.
     pub(crate) fn open(&self) {
-        self.counts().is_open = true;
+        self.counts.lock().is_open = true;
         self.wake_acceptor();
     }
 
@@ -128,7 +128,7 @@ impl ConnectionQuotas {
 
     /// Whether a listener may accept another connection.
     pub(super) fn admission(&self, listener: usize, now: Instant) -> Admission {
-        let mut counts = self.counts();
+        let mut counts = self.counts.lock();
         if !counts.is_open {
             return Admission::Closed;
         }
@@ -156,7 +156,7 @@ impl ConnectionQuotas {
         // An IPv4 client of a listener for both has an address of IPv6.
         let address = address.to_canonical();
         let max = self.overrides.get(&address).copied().unwrap_or(self.of_address_max);
-        let mut counts = self.counts();
+        let mut counts = self.counts.lock();
         if self.exempt != Some(listener) {
             counts.rate.iter_mut().for_each(|rate| rate.count(now));
         }
@@ -172,10 +172,6 @@ impl ConnectionQuotas {
             own.count += 1;
         }
         Ok(ConnectionPermit { quotas: Arc::clone(self), address, listener })
-    }
-
-    fn counts(&self) -> MutexGuard<'_, ConnectionCounts> {
-        self.counts.lock()
     }
 }
 
@@ -200,7 +196,7 @@ fn address_of(host: &str) -> Result<IpAddr, String> {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut counts = self.quotas.counts();
+        let mut counts = self.quotas.counts.lock();
         counts.all -= 1;
         if let Some(own) = counts.of_listeners.get_mut(self.listener) {
             own.count -= 1;
@@ -261,7 +257,7 @@ mod tests {
         quotas.loops[0].take(&mut mail);
         assert!(matches!(mail[..], [Mail::Accept]) && quotas.admission(0, now) == Admission::Free);
         drop(others);
-        assert!(quotas.counts().of_addresses.is_empty() && quotas.counts().all == 0);
+        assert!(quotas.counts.lock().of_addresses.is_empty() && quotas.counts.lock().all == 0);
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use super::scram::{Exchange, First};
 use super::{ListenerSecurity, Mechanism, Principal, Users};
 use crate::runtime;
-use crate::sync::{Mutex, MutexGuard};
+use crate::sync::Mutex;
 use loglane_protocol::ResponseError as Code;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -119,7 +119,7 @@ impl Login {
         security: &ListenerSecurity,
         certificate: Option<&[u8]>,
     ) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if matches!(state.step, Step::Tls) {
             state.step = Step::Over;
             let user = security.user_of(certificate);
@@ -130,13 +130,9 @@ impl Login {
         Ok(())
     }
 
-    fn state(&self) -> MutexGuard<'_, LoginState> {
-        self.state.lock()
-    }
-
     /// Whether the client has to name a user before it gets anything.
     pub(crate) fn needs_password(&self) -> bool {
-        self.user().is_none() && !matches!(self.state().step, Step::Tls)
+        self.user().is_none() && !matches!(self.state.lock().step, Step::Tls)
     }
 
     /// Who it is, when the login is done.
@@ -152,7 +148,7 @@ impl Login {
 
     /// How the next message of a mechanism comes; `None` if none is expected.
     pub(crate) fn form(&self) -> Option<Form> {
-        match &self.state().step {
+        match &self.state.lock().step {
             Step::First(_, form) | Step::Last(_, form) => Some(*form),
             Step::Tls | Step::Handshake | Step::Over => None,
         }
@@ -160,7 +156,7 @@ impl Login {
 
     /// The client chooses a mechanism.
     pub(crate) fn choose(&self, name: &str, form: Form, offered: &[Mechanism]) -> Result<(), Code> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let is_renewal = match state.step {
             Step::Handshake => false,
             Step::Over if self.ends_ms.load(Ordering::Relaxed) != 0 => true,
@@ -190,7 +186,7 @@ impl Login {
         token: &[u8],
     ) -> Result<Reply, Refusal> {
         // An event loop that asks for the state does not wait until a password is checked.
-        let step = std::mem::replace(&mut self.state().step, Step::Over);
+        let step = std::mem::replace(&mut self.state.lock().step, Step::Over);
         match step {
             Step::First(Mechanism::Plain, _) => {
                 let user = plain(users, security, token)?;
@@ -202,7 +198,7 @@ impl Login {
                 let unknown = || Refusal::unknown_user(mechanism, &first.user);
                 let credential = credential.ok_or_else(unknown)?;
                 let (exchange, message) = first.challenge(mechanism, credential)?;
-                self.state().step = Step::Last(Box::new(exchange), form);
+                self.state.lock().step = Step::Last(Box::new(exchange), form);
                 Ok(Reply { token: message, session: Duration::ZERO })
             }
             Step::Last(exchange, _) => {
@@ -225,7 +221,7 @@ impl Login {
             let reason = format!("a client that is {:?} cannot become {user:?}", before.name());
             return Err(Refusal::new(&reason));
         }
-        self.state().mechanism = Some(mechanism);
+        self.state.lock().mechanism = Some(mechanism);
         let session = security.session(mechanism);
         if !session.is_zero() {
             let ends = runtime::since(self.started) + session;

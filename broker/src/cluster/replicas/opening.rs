@@ -6,7 +6,7 @@
 use super::Replica;
 use crate::cluster::image::Topic;
 use crate::collections::HashMap;
-use crate::sync::{Mutex, MutexGuard};
+use crate::sync::Mutex;
 use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use std::sync::Arc;
@@ -27,17 +27,14 @@ pub(super) struct Openings {
 }
 
 impl Openings {
-    fn queues(&self) -> MutexGuard<'_, HashMap<Place, Vec<Callback>>> {
-        self.queues.lock()
-    }
-
     pub(super) fn has(&self, topic: &Topic, number: i32) -> bool {
-        self.count.load(Ordering::Acquire) > 0 && self.queues().contains_key(&place(topic, number))
+        self.count.load(Ordering::Acquire) > 0
+            && self.queues.lock().contains_key(&place(topic, number))
     }
 
     /// Puts `then` in the queue of a partition. True if somebody has to open the partition.
     pub(super) fn add(&self, place: Place, then: Callback) -> bool {
-        let mut queues = self.queues();
+        let mut queues = self.queues.lock();
         let is_new = !queues.contains_key(&place);
         if is_new {
             self.count.fetch_add(1, Ordering::Release);
@@ -47,13 +44,13 @@ impl Openings {
     }
 
     pub(super) fn end(&self) {
-        let queues = std::mem::take(&mut *self.queues());
+        let queues = std::mem::take(&mut *self.queues.lock());
         drop(queues);
     }
 
     /// Takes the tasks that wait for a partition. If there are none, later tasks get the partition at once.
     pub(super) fn take(&self, place: &Place) -> Vec<Callback> {
-        let mut queues = self.queues();
+        let mut queues = self.queues.lock();
         let waiting = queues.get_mut(place).map(std::mem::take).unwrap_or_default();
         if waiting.is_empty() {
             queues.remove(place);
