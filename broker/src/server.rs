@@ -102,7 +102,7 @@ impl Server {
         let own = options.membership.is_none().then_some(&*options.dir);
         let security =
             Arc::new(Security::new(own, &options.security, options.listeners(), &threads)?);
-        let group_settings = Arc::new(own.map_or_else(|| Ok(OfGroups::told()), OfGroups::open)?);
+        let group_settings = Arc::new(OfGroups::open(own)?);
         let told = {
             let (security, group_settings) = (Arc::clone(&security), Arc::clone(&group_settings));
             let tell_of_changes = teller_of_changes(&options);

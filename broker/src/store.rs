@@ -31,19 +31,14 @@ struct Held<T> {
 pub(crate) type Stamp = Option<(u64, i64, i64, u64)>;
 
 impl<T: Clone + Default + Serialize + DeserializeOwned> Store<T> {
-    pub(crate) fn open(dir: &Path, name: &str) -> io::Result<Store<T>> {
-        let store = Store { path: Some(dir.join(name)), ..Store::told() };
-        store.look()?;
-        Ok(store)
+    /// Without a directory it is in memory only, and has what [`Store::replace`] is given.
+    pub(crate) fn open<'a>(dir: impl Into<Option<&'a Path>>, name: &str) -> io::Result<Store<T>> {
+        let held = RwLock::new(Held { stamp: None, value: Arc::default() });
+        let store = Store { path: dir.into().map(|dir| dir.join(name)), held };
+        store.look().map(|_| store)
     }
 
-    /// Has what [`Store::tell`] is given.
-    pub(crate) fn told() -> Store<T> {
-        let held = Held { stamp: None, value: Arc::new(T::default()) };
-        Store { path: None, held: RwLock::new(held) }
-    }
-
-    pub(crate) fn tell(&self, value: T) {
+    pub(crate) fn replace(&self, value: T) {
         self.hold(None, value);
     }
 
@@ -152,8 +147,8 @@ mod tests {
 
     #[test]
     fn what_the_controllers_decide_is_held_and_not_changed_here() {
-        let store = Numbers::told();
-        store.tell(BTreeMap::from([("a".to_owned(), 1)]));
+        let store = Numbers::open(None, "").unwrap();
+        store.replace(BTreeMap::from([("a".to_owned(), 1)]));
         assert!(store.change::<_, io::Error>(|all| Ok(all.insert("b".into(), 2))).is_err());
         assert_eq!(store.look().unwrap().len(), 1);
     }

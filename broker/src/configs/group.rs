@@ -75,17 +75,12 @@ pub(crate) type Values = BTreeMap<String, String>;
 pub(crate) struct OfGroups(Store<BTreeMap<String, Values>>);
 
 impl OfGroups {
-    pub(crate) fn open(dir: &Path) -> io::Result<OfGroups> {
+    pub(crate) fn open<'a>(dir: impl Into<Option<&'a Path>>) -> io::Result<OfGroups> {
         Ok(OfGroups(Store::open(dir, FILE)?))
     }
 
-    /// Those of a cluster, which [`OfGroups::tell`] is given.
-    pub(crate) fn told() -> OfGroups {
-        OfGroups(Store::told())
-    }
-
     pub(crate) fn tell(&self, all: BTreeMap<String, Values>) {
-        self.0.tell(all);
+        self.0.replace(all);
     }
 
     /// Those that have any.

@@ -51,7 +51,7 @@ impl Takeover {
     pub(crate) fn read(options: &Options) -> Result<Takeover, Error> {
         let (dir, metadata_dir) = (&options.dir, metadata_dir(options));
         let (files, remembered) = (files(metadata_dir)?, Remembered::read(dir)?);
-        let is_new = Store::<Taken>::open(dir, FILE)?.held().files != files;
+        let is_new = Store::<Taken>::open(&**dir, FILE)?.held().files != files;
         let cluster =
             (is_new || !remembered.exists()).then(|| Cluster::read(metadata_dir)).transpose()?;
         let id = node_id(options)?;
@@ -127,7 +127,7 @@ impl Takeover {
         }
         start.finish(options, dir, engine, &mut defaults)?;
         if self.cluster.is_some() && self.is_new {
-            Store::<Taken>::open(dir, FILE)?.change::<_, Error>(|all| {
+            Store::<Taken>::open(&**dir, FILE)?.change::<_, Error>(|all| {
                 *all = Taken { cluster: cluster_id.to_owned(), files: self.files };
                 Ok(())
             })?;

@@ -186,7 +186,7 @@ fn policies_take_effect() {
     let mut options = SecurityOptions::default();
     options.authorize = true;
     let security = Security::new(None, &options, Vec::new(), &Threads::new(|_| {})).unwrap();
-    let (groups, host) = (OfGroups::told(), Arc::from("127.0.0.1"));
+    let (groups, host) = (OfGroups::open(None).unwrap(), Arc::from("127.0.0.1"));
     let may_read = |who: &str| {
         let user = Arc::new(Principal::new(who));
         let access = Access::new(security.authorizer.as_ref(), Some(&user), &host);

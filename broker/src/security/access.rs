@@ -59,7 +59,7 @@ impl Authorizer {
         if !options.authorize {
             return Ok(None);
         }
-        let store = dir.map_or_else(|| Ok(Store::told()), rules_of)?;
+        let store = Store::open(dir, FILE)?;
         let rules = RwLock::new(Arc::new(Rules::new(&store.held())));
         let super_users = options.super_users.clone();
         let allows_unknown = options.allow_without_rule;
@@ -84,7 +84,7 @@ impl Authorizer {
 
     pub(super) fn tell(&self, all: BTreeSet<Rule>) {
         let rules = Arc::new(Rules::of_cluster(&all));
-        self.store.tell(all);
+        self.store.replace(all);
         *self.rules.write() = rules;
     }
 }

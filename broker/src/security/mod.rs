@@ -79,10 +79,7 @@ impl Security {
         listeners: Vec<Listener>,
         threads: &Threads,
     ) -> Result<Security, Error> {
-        let (users, quotas) = match dir {
-            Some(dir) => (Users::open(dir)?, Quotas::open(dir)?),
-            None => (Users::told(), Quotas::told()),
-        };
+        let (users, quotas) = (Users::of(dir)?, Quotas::open(dir)?);
         let authorizer = Authorizer::new(dir, options)?.map(Arc::new);
         let needs_users = |(index, listener): (usize, Listener)| {
             let own = options.of_listener(index);

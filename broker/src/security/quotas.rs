@@ -78,17 +78,13 @@ impl Account {
 }
 
 impl Quotas {
-    pub(crate) fn open(dir: &Path) -> io::Result<Quotas> {
+    pub(crate) fn open<'a>(dir: impl Into<Option<&'a Path>>) -> io::Result<Quotas> {
         Ok(Quotas { store: Store::open(dir, FILE)?, accounts: Mutex::default() })
     }
 
-    /// Those of a cluster, which [`Quotas::tell`] is given.
-    pub(super) fn told() -> Quotas {
-        Quotas { store: Store::told(), accounts: Mutex::default() }
-    }
-
     pub(super) fn tell(&self, all: BTreeMap<Entity, Values>) {
-        self.store.tell(all.into_iter().map(|(entity, values)| Entry { entity, values }).collect());
+        self.store
+            .replace(all.into_iter().map(|(entity, values)| Entry { entity, values }).collect());
     }
 
     pub(crate) fn all(&self) -> Vec<(Entity, Values)> {

@@ -36,16 +36,16 @@ impl Users {
     /// # Errors
     /// If their file cannot be read.
     pub fn open(dir: &Path) -> io::Result<Users> {
+        Users::of(Some(dir))
+    }
+
+    /// Without a directory they are those of a cluster, which [`Users::tell`] is given.
+    pub(super) fn of(dir: Option<&Path>) -> io::Result<Users> {
         Ok(Users { store: Store::open(dir, FILE)? })
     }
 
-    /// Those of a cluster, which [`Users::tell`] is given.
-    pub(super) fn told() -> Users {
-        Users { store: Store::told() }
-    }
-
     pub(super) fn tell(&self, all: BTreeMap<String, Credentials>) {
-        self.store.tell(all);
+        self.store.replace(all);
     }
 
     /// Everybody who can log in.
