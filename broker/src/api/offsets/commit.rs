@@ -2,8 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Arc, Broker, Request, RequestedOffset, Responder, WITH_IDS, may_commit, new_offset};
-use crate::groups::{Committed, Committer, NewOffset, Stale};
+use super::{Arc, Broker, Request, Responder, WITH_IDS, check_partitions, may_commit};
+use crate::groups::{Committer, NewOffset, Stale};
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
 use loglane_protocol::ResponseError as Code;
@@ -72,41 +72,25 @@ fn check(
     let committed_ms = broker.now_ms();
     let expires_ms = Some(request.retention_time_ms).filter(|retention| *retention >= 0);
     let expires_ms = expires_ms.map(|retention| committed_ms.saturating_add(retention));
-    let mut offsets = Vec::new();
+    let mut offsets: Vec<NewOffset> = Vec::new();
     let may_commit = access.group(Operation::Read, &request.group_id);
     let topics = request.topics.iter().map(|topic| {
-        let found = may_commit.and_then(|()| {
-            broker.topics.find_allowed(
-                access,
-                Operation::Read,
-                TopicKey::of(&topic.name, topic.topic_id),
-            )
-        });
-        let partitions = topic.partitions.iter().map(|partition| {
-            let number = partition.partition_index;
-            let response = OffsetCommitResponsePartition::default().with_partition_index(number);
-            let wanted = RequestedOffset {
-                partition: number,
-                offset: partition.committed_offset,
-                leader_epoch: partition.committed_leader_epoch,
-                metadata: partition.committed_metadata.as_ref(),
-            };
-            match new_offset(broker, &found, &wanted) {
-                Ok((topic, _, offset)) => {
-                    let offset = Committed { committed_ms, expires_ms, ..offset };
-                    offsets.push((topic, number, offset));
-                    response
-                }
-                Err(code) => response.with_error_code(code.code()),
-            }
-        });
-        let response = OffsetCommitResponseTopic::default().with_partitions(partitions.collect());
+        let key = TopicKey::of(&topic.name, topic.topic_id);
+        let found =
+            may_commit.and_then(|()| broker.topics.find_allowed(access, Operation::Read, key));
+        let partitions =
+            check_partitions!(broker, topic, found, offsets, OffsetCommitResponsePartition);
+        let response = OffsetCommitResponseTopic::default().with_partitions(partitions);
         match version {
             WITH_IDS => response.with_topic_id(topic.topic_id),
             _ => response.with_name(topic.name.clone()),
         }
     });
-    (topics.collect(), offsets)
+    let topics = topics.collect();
+    for (_, _, offset) in &mut offsets {
+        (offset.committed_ms, offset.expires_ms) = (committed_ms, expires_ms);
+    }
+    (topics, offsets)
 }
 
 fn respond(

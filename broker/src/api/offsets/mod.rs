@@ -19,35 +19,46 @@ use std::sync::Arc;
 /// The version in which topics have ids and no names.
 const WITH_IDS: i16 = 10;
 
-/// An offset as a client commits it.
-struct RequestedOffset<'a> {
-    partition: i32,
-    offset: i64,
-    leader_epoch: i32,
-    metadata: Option<&'a StrBytes>,
+/// Checks the partitions of a topic in either kind of commit, and adds those that pass to `$offsets`. Gives each its part of the response.
+macro_rules! check_partitions {
+    ($broker:expr, $topic:expr, $found:expr, $offsets:expr, $response:ident) => {
+        Vec::from_iter($topic.partitions.iter().map(|one| {
+            let (partition_index, metadata) =
+                (one.partition_index, one.committed_metadata.as_deref());
+            let offset = (one.committed_offset, one.committed_leader_epoch);
+            let new = super::new_offset($broker, &$found, partition_index, offset, metadata);
+            $response {
+                partition_index,
+                error_code: crate::error::error_code(new.map(|new| $offsets.push(new))),
+            }
+        }))
+    };
 }
+use check_partitions;
 
 /// What is to be stored of an offset, if it may be. Nothing of it keeps the request in memory.
 fn new_offset(
     broker: &Broker,
     topic: &Result<Arc<Topic>, Code>,
-    wanted: &RequestedOffset<'_>,
+    partition: i32,
+    (offset, leader_epoch): (i64, i32),
+    metadata: Option<&str>,
 ) -> Result<NewOffset, Code> {
-    let topic = with_partition(topic, wanted.partition)?;
-    let metadata = wanted.metadata.map_or("", |text| text.as_str());
+    let topic = with_partition(topic, partition)?;
+    let metadata = metadata.unwrap_or_default();
     // Kafka counts as Java does.
     if metadata.encode_utf16().count() > broker.options.offset_metadata_max {
         return Err(Code::OffsetMetadataTooLarge);
     }
     let offset = Committed {
-        offset: wanted.offset,
-        leader_epoch: wanted.leader_epoch.max(-1),
+        offset,
+        leader_epoch: leader_epoch.max(-1),
         metadata: StrBytes::from_string(metadata.to_owned()),
         committed_ms: broker.now_ms(),
         expires_ms: None,
         topic_id: topic.id,
     };
-    Ok((topic.name.0.clone(), wanted.partition, offset))
+    Ok((topic.name.0.clone(), partition, offset))
 }
 
 /// Checks whether a client may commit. Takes out the offsets that it may not commit any more, or not yet. `missing` is the code for a group

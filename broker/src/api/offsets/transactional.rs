@@ -2,9 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-use super::{Arc, Broker, Request, RequestedOffset, Responder, may_commit, new_offset};
+use super::{Arc, Broker, Request, Responder, check_partitions, may_commit};
 use crate::cluster::TxnProducer;
-use crate::groups::{Committed, Committer, NewOffset, Prepared, Stale};
+use crate::groups::{Committer, NewOffset, Prepared, Stale};
 use crate::security::{Access, Operation};
 use crate::topics::TopicKey;
 use crate::transactions::Producer;
@@ -116,7 +116,7 @@ fn check(
     access: &Access,
     request: &TxnOffsetCommitRequest,
 ) -> (Vec<TxnOffsetCommitResponseTopic>, Vec<NewOffset>) {
-    let mut offsets = Vec::new();
+    let mut offsets: Vec<NewOffset> = Vec::new();
     let may_commit = access
         .transactional_id(Operation::Write, &request.transactional_id)
         .and_then(|()| access.group(Operation::Read, &request.group_id));
@@ -124,30 +124,16 @@ fn check(
         let found = may_commit.and_then(|()| {
             broker.topics.find_allowed(access, Operation::Read, TopicKey::Name(&topic.name))
         });
-        let partitions = topic.partitions.iter().map(|partition| {
-            let number = partition.partition_index;
-            let response = TxnOffsetCommitResponsePartition::default().with_partition_index(number);
-            let wanted = RequestedOffset {
-                partition: number,
-                offset: partition.committed_offset,
-                leader_epoch: partition.committed_leader_epoch,
-                metadata: partition.committed_metadata.as_ref(),
-            };
-            match new_offset(broker, &found, &wanted) {
-                Ok((topic, _, offset)) => {
-                    // Kafka does not store the id here.
-                    offsets.push((topic, number, Committed { topic_id: Uuid::nil(), ..offset }));
-                    response
-                }
-                Err(code) => response.with_error_code(code.code()),
-            }
-        });
-        let partitions = partitions.collect();
+        let partitions =
+            check_partitions!(broker, topic, found, offsets, TxnOffsetCommitResponsePartition);
         TxnOffsetCommitResponseTopic::default()
             .with_name(topic.name.clone())
             .with_partitions(partitions)
     });
-    (topics.collect(), offsets)
+    let topics = topics.collect();
+    // Kafka does not store the id here.
+    offsets.iter_mut().for_each(|(_, _, offset)| offset.topic_id = Uuid::nil());
+    (topics, offsets)
 }
 
 fn respond(
