@@ -42,7 +42,7 @@ impl Host for System {
     const SERVES_COMMANDS: bool = true;
 
     fn open_engine(&self, dir: &Path, options: EngineOptions) -> loglane::Result<Engine> {
-        recovery::told_while(dir, || Engine::open_with(options))
+        recovery::logging_progress(dir, || Engine::open_with(options))
     }
 
     fn listen(&self, address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {

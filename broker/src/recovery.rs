@@ -19,7 +19,7 @@ const FIRST_POLL: Duration = Duration::from_millis(200);
 
 /// Opens an engine, and says now and then that it is still at it: after a power cut it reads the journals first.
 #[expect(clippy::disallowed_methods, reason = "only an engine on a real disk is opened so")]
-pub(crate) fn told_while<T>(dir: &std::path::Path, open: impl FnOnce() -> T) -> T {
+pub(crate) fn logging_progress<T>(dir: &std::path::Path, open: impl FnOnce() -> T) -> T {
     std::thread::scope(|scope| {
         let (opened, waits) = channel::<()>();
         scope.spawn(move || {
@@ -65,11 +65,11 @@ pub(crate) fn watch(broker: &Arc<Broker>) {
         partitions = recovery.count,
         "the last stop was not clean: partitions are recovered, and served meanwhile"
     );
-    broker.timers.run_in(FIRST_POLL, move || recovery.look());
+    broker.timers.run_in(FIRST_POLL, move || recovery.poll());
 }
 
 impl Recovery {
-    fn look(mut self) {
+    fn poll(mut self) {
         let Some(broker) = self.broker.upgrade() else { return };
         let was_over = self.left.is_empty();
         if !was_over {
@@ -92,7 +92,7 @@ impl Recovery {
         // Looking takes longer the more there are.
         let count = self.left.len() + self.unsynced.len();
         let pause = FIRST_POLL.max(LOG_INTERVAL.min(Duration::from_millis(count as u64)));
-        broker.timers.run_in(pause, move || self.look());
+        broker.timers.run_in(pause, move || self.poll());
     }
 
     fn take_recovered(&mut self, engine: &Engine) {

@@ -19,10 +19,10 @@ use std::sync::Arc;
 pub(crate) struct Store<T> {
     /// `None` if the controllers of a cluster decide what it has: then there is no file.
     path: Option<PathBuf>,
-    held: RwLock<Held<T>>,
+    cached: RwLock<Cached<T>>,
 }
 
-struct Held<T> {
+struct Cached<T> {
     stamp: Stamp,
     value: Arc<T>,
 }
@@ -33,30 +33,30 @@ pub(crate) type Stamp = Option<(u64, i64, i64, u64)>;
 impl<T: Clone + Default + Serialize + DeserializeOwned> Store<T> {
     /// Without a directory it is in memory only, and has what [`Store::replace`] is given.
     pub(crate) fn open<'a>(dir: impl Into<Option<&'a Path>>, name: &str) -> io::Result<Store<T>> {
-        let held = RwLock::new(Held { stamp: None, value: Arc::default() });
-        let store = Store { path: dir.into().map(|dir| dir.join(name)), held };
-        store.look().map(|_| store)
+        let cached = RwLock::new(Cached { stamp: None, value: Arc::default() });
+        let store = Store { path: dir.into().map(|dir| dir.join(name)), cached };
+        store.reload().map(|_| store)
     }
 
     pub(crate) fn replace(&self, value: T) {
-        self.hold(None, value);
+        self.cache(None, value);
     }
 
     /// As it was last read.
-    pub(crate) fn held(&self) -> Arc<T> {
-        Arc::clone(&self.held.read().value)
+    pub(crate) fn cached(&self) -> Arc<T> {
+        Arc::clone(&self.cached.read().value)
     }
 
     /// As it is now.
-    pub(crate) fn look(&self) -> io::Result<Arc<T>> {
-        let Some(path) = &self.path else { return Ok(self.held()) };
+    pub(crate) fn reload(&self) -> io::Result<Arc<T>> {
+        let Some(path) = &self.path else { return Ok(self.cached()) };
         let stamp = stamp(path)?;
-        let held = self.held.read();
-        if held.stamp == stamp {
-            return Ok(Arc::clone(&held.value));
+        let cached = self.cached.read();
+        if cached.stamp == stamp {
+            return Ok(Arc::clone(&cached.value));
         }
-        drop(held);
-        Ok(self.hold(stamp, read_json(path)?))
+        drop(cached);
+        Ok(self.cache(stamp, read_json(path)?))
     }
 
     /// Changes it. If the change is refused, nothing is written.
@@ -71,20 +71,20 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> Store<T> {
         let dir = File::open(path.parent().unwrap_or(Path::new(".")))?;
         // The lock ends with the descriptor.
         flock(&dir, FlockOperation::LockExclusive).map_err(io::Error::from)?;
-        let mut value = T::clone(&*self.look()?);
+        let mut value = T::clone(&*self.reload()?);
         let result = change(&mut value)?;
         let mut text = serde_json::to_vec_pretty(&value).map_err(io::Error::from)?;
         text.push(b'\n');
         replace(path, &text, 0o600)?;
         let stamp = stamp(path)?;
-        self.hold(stamp, value);
+        self.cache(stamp, value);
         Ok(result)
     }
 
-    fn hold(&self, stamp: Stamp, value: T) -> Arc<T> {
+    fn cache(&self, stamp: Stamp, value: T) -> Arc<T> {
         let value = Arc::new(value);
-        let held = Held { stamp, value: Arc::clone(&value) };
-        *self.held.write() = held;
+        let cached = Cached { stamp, value: Arc::clone(&value) };
+        *self.cached.write() = cached;
         value
     }
 }
@@ -133,8 +133,8 @@ mod tests {
                 });
             }
         });
-        assert_eq!(seen.look().unwrap().len(), 40);
-        assert_eq!(seen.look().unwrap().get("3\n\"9"), Some(&9));
+        assert_eq!(seen.reload().unwrap().len(), 40);
+        assert_eq!(seen.reload().unwrap().get("3\n\"9"), Some(&9));
         let mode = std::fs::metadata(dir.path().join("numbers.json")).unwrap().mode();
         assert_eq!(mode & 0o777, 0o600);
         let refused = seen.change(|all| {
@@ -142,7 +142,7 @@ mod tests {
             Err::<(), _>(io::Error::other("no"))
         });
         assert!(refused.is_err());
-        assert_eq!(open().held().len(), 40, "a refused change is not written");
+        assert_eq!(open().cached().len(), 40, "a refused change is not written");
     }
 
     #[test]
@@ -150,7 +150,7 @@ mod tests {
         let store = Numbers::open(None, "").unwrap();
         store.replace(BTreeMap::from([("a".to_owned(), 1)]));
         assert!(store.change::<_, io::Error>(|all| Ok(all.insert("b".into(), 2))).is_err());
-        assert_eq!(store.look().unwrap().len(), 1);
+        assert_eq!(store.reload().unwrap().len(), 1);
     }
 
     #[test]

@@ -206,7 +206,7 @@ const APIS: &[Api] = &[
     api!(ShareGroupHeartbeat, shares::heartbeat),
     api!(ShareGroupDescribe, shares::describe, drop_repeats),
     api!(ShareFetch, shares::fetch::handle),
-    api!(ShareAcknowledge, shares::verdicts::handle),
+    api!(ShareAcknowledge, shares::acknowledge::handle),
     api!(DescribeShareGroupOffsets, shares::offsets::describe, drop_repeats),
     api!(AlterShareGroupOffsets, shares::offsets::alter),
     api!(DeleteShareGroupOffsets, shares::offsets::delete),

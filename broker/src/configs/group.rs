@@ -79,13 +79,13 @@ impl OfGroups {
         Ok(OfGroups(Store::open(dir, FILE)?))
     }
 
-    pub(crate) fn tell(&self, all: BTreeMap<String, Values>) {
+    pub(crate) fn set_from_image(&self, all: BTreeMap<String, Values>) {
         self.0.replace(all);
     }
 
     /// Those that have any.
     pub(crate) fn all(&self) -> BTreeMap<String, Values> {
-        BTreeMap::clone(&self.0.held())
+        BTreeMap::clone(&self.0.cached())
     }
 
     pub(crate) fn replace(&self, all: BTreeMap<String, Values>) -> io::Result<()> {
@@ -117,7 +117,7 @@ impl OfGroups {
         group: &str,
         then: impl FnOnce(Option<&Values>) -> T,
     ) -> T {
-        let held = self.0.held();
+        let held = self.0.cached();
         then(held.get(group).map(|values| group_limits::within(options, values)).as_deref())
     }
 

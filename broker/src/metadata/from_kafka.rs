@@ -51,7 +51,7 @@ impl Takeover {
     pub(crate) fn read(options: &Options) -> Result<Takeover, Error> {
         let (dir, metadata_dir) = (&options.dir, metadata_dir(options));
         let (files, remembered) = (files(metadata_dir)?, Remembered::read(dir)?);
-        let is_new = Store::<Taken>::open(&**dir, FILE)?.held().files != files;
+        let is_new = Store::<Taken>::open(&**dir, FILE)?.cached().files != files;
         let cluster =
             (is_new || !remembered.exists()).then(|| Cluster::read(metadata_dir)).transpose()?;
         let id = node_id(options)?;

@@ -80,7 +80,7 @@ pub fn records_of_others(dir: &Path) -> io::Result<Vec<Vec<u8>>> {
         }
     }
     // Two spellings of a host are one rule, which Kafka takes only once.
-    let rules: BTreeSet<_> = rules_of(dir)?.held().iter().map(Rule::with_kafkas_host).collect();
+    let rules: BTreeSet<_> = rules_of(dir)?.cached().iter().map(Rule::with_kafkas_host).collect();
     for who in rules.iter().filter_map(|rule| rule.principal.strip_prefix("User:")) {
         if is_former_spelling(who) {
             tracing::warn!(

@@ -61,11 +61,11 @@ pub(super) struct TopicSnapshot {
 pub(super) struct Watch {
     broker: Arc<Broker>,
     loops: Arc<Loops>,
-    state: Mutex<State>,
+    state: Mutex<SnapshotHistory>,
 }
 
 #[derive(Default)]
-struct State {
+struct SnapshotHistory {
     latest: Option<Arc<Snapshot>>,
     /// The oldest first.
     kept: VecDeque<Arc<Snapshot>>,
@@ -112,7 +112,7 @@ impl Watch {
         look
     }
 
-    fn gather(&self, state: &mut State) -> Snapshot {
+    fn gather(&self, state: &mut SnapshotHistory) -> Snapshot {
         let broker = &self.broker;
         let topics = broker.topics.all();
         let unused = std::mem::take(&mut state.unused);

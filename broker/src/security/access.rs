@@ -51,7 +51,7 @@ pub(crate) fn rules_of(dir: &Path) -> io::Result<Store<BTreeSet<Rule>>> {
 }
 
 impl Authorizer {
-    /// `None` if rules are not asked for. Without a directory the rules are those of a cluster, which [`Authorizer::tell`] is given.
+    /// `None` if rules are not asked for. Without a directory the rules are those of a cluster, which [`Authorizer::set_from_image`] is given.
     pub(super) fn new(
         dir: Option<&Path>,
         options: &SecurityOptions,
@@ -60,7 +60,7 @@ impl Authorizer {
             return Ok(None);
         }
         let store = Store::open(dir, FILE)?;
-        let rules = RwLock::new(Arc::new(Rules::new(&store.held())));
+        let rules = RwLock::new(Arc::new(Rules::new(&store.cached())));
         let super_users = options.super_users.clone();
         let allows_unknown = options.allow_without_rule;
         Ok(Some(Authorizer { store, rules, super_users, allows_unknown }))
@@ -72,17 +72,17 @@ impl Authorizer {
 
     /// All rules, for tools.
     pub(crate) fn all(&self) -> Arc<BTreeSet<Rule>> {
-        self.store.held()
+        self.store.cached()
     }
 
     /// Changes them: they are written, and hold from then on.
     pub(crate) fn change<R>(&self, change: impl FnOnce(&mut BTreeSet<Rule>) -> R) -> io::Result<R> {
         let result = self.store.change::<R, io::Error>(|all| Ok(change(all)))?;
-        *self.rules.write() = Arc::new(Rules::new(&self.store.held()));
+        *self.rules.write() = Arc::new(Rules::new(&self.store.cached()));
         Ok(result)
     }
 
-    pub(super) fn tell(&self, all: BTreeSet<Rule>) {
+    pub(super) fn set_from_image(&self, all: BTreeSet<Rule>) {
         let rules = Arc::new(Rules::of_cluster(&all));
         self.store.replace(all);
         *self.rules.write() = rules;

@@ -72,7 +72,7 @@ pub(crate) struct Security {
 
 impl Security {
     /// Of a data directory, for a broker with these listeners. Without a directory the broker is a member of a cluster, which decides who its
-    /// users are and what they may do: see [`Security::tell`].
+    /// users are and what they may do: see [`Security::set_from_image`].
     pub(crate) fn new(
         dir: Option<&Path>,
         options: &SecurityOptions,
@@ -94,7 +94,7 @@ impl Security {
     }
 
     /// Takes over what the cluster has decided.
-    pub(crate) fn tell(
+    pub(crate) fn set_from_image(
         &self,
         users: BTreeMap<String, Credentials>,
         rules: BTreeSet<Rule>,
@@ -102,9 +102,9 @@ impl Security {
     ) {
         // The ACLs come first, so that a revoked permission ends as soon as possible.
         if let Some(authorizer) = &self.authorizer {
-            authorizer.tell(rules);
+            authorizer.set_from_image(rules);
         }
-        self.users.tell(users);
-        self.quotas.tell(quotas);
+        self.users.set_from_image(users);
+        self.quotas.set_from_image(quotas);
     }
 }

@@ -82,13 +82,13 @@ impl Quotas {
         Ok(Quotas { store: Store::open(dir, FILE)?, accounts: Mutex::default() })
     }
 
-    pub(super) fn tell(&self, all: BTreeMap<Entity, Values>) {
+    pub(super) fn set_from_image(&self, all: BTreeMap<Entity, Values>) {
         self.store
             .replace(all.into_iter().map(|(entity, values)| Entry { entity, values }).collect());
     }
 
     pub(crate) fn all(&self) -> Vec<(Entity, Values)> {
-        let held = self.store.held();
+        let held = self.store.cached();
         held.iter().map(|entry| (entry.entity.clone(), entry.values.clone())).collect()
     }
 
@@ -149,7 +149,7 @@ impl Quotas {
         user: &Principal,
         client_id: &str,
     ) -> Option<(Holder, f64)> {
-        let entries = self.store.held();
+        let entries = self.store.cached();
         let rank = |entry: &Entry| {
             let rate = entry.values.get(direction.key()).copied().filter(|rate| *rate > 0.0)?;
             let of = |kind: &str, is: &dyn Fn(&str) -> bool| match entry.entity.get(kind) {

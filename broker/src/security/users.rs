@@ -39,12 +39,12 @@ impl Users {
         Users::of(Some(dir))
     }
 
-    /// Without a directory they are those of a cluster, which [`Users::tell`] is given.
+    /// Without a directory they are those of a cluster, which [`Users::set_from_image`] is given.
     pub(super) fn of(dir: Option<&Path>) -> io::Result<Users> {
         Ok(Users { store: Store::open(dir, FILE)? })
     }
 
-    pub(super) fn tell(&self, all: BTreeMap<String, Credentials>) {
+    pub(super) fn set_from_image(&self, all: BTreeMap<String, Credentials>) {
         self.store.replace(all);
     }
 
@@ -53,7 +53,7 @@ impl Users {
     /// # Errors
     /// If the file cannot be read.
     pub fn names(&self) -> io::Result<Vec<String>> {
-        Ok(self.store.look()?.keys().cloned().collect())
+        Ok(self.store.reload()?.keys().cloned().collect())
     }
 
     /// Gives a user a password for all mechanisms, and makes the user if there is none. True if it was made.
@@ -82,7 +82,7 @@ impl Users {
 
     /// All users as they are now.
     pub(crate) fn all(&self) -> io::Result<std::sync::Arc<BTreeMap<String, Credentials>>> {
-        self.store.look()
+        self.store.reload()
     }
 
     pub(crate) fn change<R>(
@@ -97,7 +97,7 @@ impl Users {
         name: &str,
         mechanism: Mechanism,
     ) -> Result<Option<Credential>, Refusal> {
-        let users = self.store.look().map_err(|error| {
+        let users = self.store.reload().map_err(|error| {
             tracing::error!(%error, "cannot look up users");
             Refusal::new("the broker cannot look up its users")
         })?;

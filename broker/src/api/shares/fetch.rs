@@ -1,13 +1,13 @@
-//! ShareFetch: stores the verdicts that come with it, and then locks further records for the worker. One that finds too few waits for them,
+//! ShareFetch: stores the acknowledgements that come with it, and then locks further records for the worker. One that finds too few waits for them,
 //! and locks none meanwhile.
 //!
 //! An error of a partition ends the wait only if it is news to the worker. Otherwise a worker that keeps the partition would ask without a pause.
 
 #![forbid(unsafe_code)]
 
+use super::acknowledge::{FIRST, LAST, ShareConsumer, TopicIdPartition, acknowledgements_of};
 use super::invalid;
 use super::leaders::Leaders;
-use super::verdicts::{FIRST, LAST, Place, Sender, verdicts_of};
 use crate::api::{Client, Request, charge};
 use crate::broker::Broker;
 use crate::error::refused;
@@ -35,42 +35,49 @@ const UNKNOWN_MAX: usize = 1_000;
 const RECORD_LIMIT: i8 = 1;
 
 struct Fetch {
-    sender: Sender,
+    consumer: ShareConsumer,
     client: Arc<Client>,
     client_id: StrBytes,
     answer: Responder,
-    wish: AcquireLimits,
+    limits: AcquireLimits,
     bytes_min: u64,
     until: Instant,
-    queues: Vec<(Place, Arc<SharePartition>)>,
-    found: BTreeMap<Uuid, BTreeMap<i32, Found>>,
+    queues: Vec<(TopicIdPartition, Arc<SharePartition>)>,
+    found: BTreeMap<Uuid, BTreeMap<i32, PartitionResult>>,
 }
 
 /// The logs of the queues that have too few records, each with its first available offset.
-type Few = BTreeMap<Place, (Partition, Offset)>;
+type ShortLogs = BTreeMap<TopicIdPartition, (Partition, Offset)>;
 
 /// What the response tells of a partition.
 #[derive(Default)]
-struct Found {
+struct PartitionResult {
     code: i16,
-    code_of_verdicts: i16,
+    acknowledge_code: i16,
     lease: Option<Lease>,
     locked: Vec<AcquiredRecords>,
 }
 
 pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<ShareFetchRequest>) {
     let Request { body: request, access, client_id, client, answer, .. } = from;
-    let (epoch, mut verdicts) = (request.share_session_epoch, verdicts_of!(request.topics));
-    let named: Vec<Place> = verdicts.iter().map(|(place, _)| *place).collect();
-    verdicts.retain(|(_, verdicts)| !verdicts.is_empty());
-    let sender = match epoch {
-        FIRST if !verdicts.is_empty() => {
+    let (epoch, mut acknowledgements) =
+        (request.share_session_epoch, acknowledgements_of!(request.topics));
+    let named: Vec<TopicIdPartition> = acknowledgements.iter().map(|(place, _)| *place).collect();
+    acknowledgements.retain(|(_, acknowledgements)| !acknowledgements.is_empty());
+    let consumer = match epoch {
+        FIRST if !acknowledgements.is_empty() => {
             Err(invalid("the first request of a session cannot acknowledge records"))
         }
-        _ => Sender::find(broker, (&client, access), request.group_id, request.member_id, epoch),
+        _ => ShareConsumer::find(
+            broker,
+            (&client, access),
+            request.group_id,
+            request.member_id,
+            epoch,
+        ),
     };
-    let sender = match sender {
-        Ok(sender) => sender,
+    let consumer = match consumer {
+        Ok(consumer) => consumer,
         Err(refusal) => {
             // A worker asks for a session again at once, so this answer takes as long as an empty one.
             let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
@@ -89,7 +96,7 @@ pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<ShareFetchReque
         .forgotten_topics_data
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|number| (topic.topic_id, *number)));
-    let wanted = sender.session.want(named.iter().copied(), forgotten);
+    let wanted = consumer.session.want(named.iter().copied(), forgotten);
     let takes_records = epoch != LAST && !request.is_renew_ack && request.max_records > 0;
     let wait = Duration::from_millis(
         u64::try_from(request.max_wait_ms).ok().filter(|_| takes_records).unwrap_or(0),
@@ -97,11 +104,11 @@ pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<ShareFetchReque
     let (records, bytes) =
         (request.max_records.into(), u64::try_from(request.max_bytes).unwrap_or(0).max(1));
     let mut fetch = Fetch {
-        sender: sender.clone(),
+        consumer: consumer.clone(),
         client,
         client_id,
         answer,
-        wish: AcquireLimits {
+        limits: AcquireLimits {
             records,
             bytes,
             range_records: if request.batch_size > 0 {
@@ -124,28 +131,28 @@ pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<ShareFetchReque
     if !takes_records {
         fetch.queues.clear();
     }
-    sender.acknowledge(verdicts, epoch, move |codes| {
-        codes.into_iter().for_each(|(place, code)| fetch.of(place).code_of_verdicts = code);
-        fetch.look_soon();
+    consumer.acknowledge(acknowledgements, epoch, move |codes| {
+        codes.into_iter().for_each(|(place, code)| fetch.of(place).acknowledge_code = code);
+        fetch.poll_soon();
     });
 }
 
 impl Fetch {
-    fn of(&mut self, (topic, number): Place) -> &mut Found {
+    fn of(&mut self, (topic, number): TopicIdPartition) -> &mut PartitionResult {
         self.found.entry(topic).or_default().entry(number).or_default()
     }
 
-    fn all(&self) -> impl Iterator<Item = &Found> {
+    fn all(&self) -> impl Iterator<Item = &PartitionResult> {
         self.found.values().flat_map(BTreeMap::values)
     }
 
-    fn find_queues(&mut self, wanted: &[Place]) {
+    fn find_queues(&mut self, wanted: &[TopicIdPartition]) {
         let mut has_news = false;
         for place in wanted {
-            match self.sender.queue(*place) {
+            match self.consumer.queue(*place) {
                 Ok(queue) => self.queues.push((*place, queue)),
                 Err(code) => {
-                    has_news |= !self.sender.session.was_reported(*place, code);
+                    has_news |= !self.consumer.session.was_reported(*place, code);
                     self.of(*place).code = code.code();
                 }
             }
@@ -155,13 +162,13 @@ impl Fetch {
             self.until = runtime::now();
         }
         if wanted.len() - self.queues.len() > UNKNOWN_MAX {
-            self.sender.session.close();
+            self.consumer.session.close();
         }
     }
 
     /// Notes that a queue has failed. The next request loads it anew, so this one does not wait long.
-    fn lose_queue(&mut self, place: Place, code: Code) {
-        let is_news = !self.sender.session.was_reported(place, code);
+    fn lose_queue(&mut self, place: TopicIdPartition, code: Code) {
+        let is_news = !self.consumer.session.was_reported(place, code);
         let left = if is_news { Duration::ZERO } else { POLL_INTERVAL };
         self.until = self.until.min(runtime::now() + left);
         self.of(place).code = code.code();
@@ -175,33 +182,33 @@ impl Fetch {
     }
 
     /// Goes on on the event loop of the client.
-    fn look_soon(mut self) {
-        self.wish.may_wait = false;
-        Arc::clone(self.answer.outbox()).run(move || self.look());
+    fn poll_soon(mut self) {
+        self.limits.may_wait = false;
+        Arc::clone(self.answer.outbox()).run(move || self.poll());
     }
 
-    fn look(mut self) {
-        let is_over = self.client.is_gone() || !self.sender.session.is_open();
+    fn poll(mut self) {
+        let is_over = self.client.is_gone() || !self.consumer.session.is_open();
         if self.bytes_min > 1
             && !is_over
-            && !self.wish.may_wait
+            && !self.limits.may_wait
             && let Some(few) = self.too_few()
             && !self.time_left().is_zero()
         {
             return self.wait(few);
         }
-        let (mut wish, mut is_on_disk) = (self.wish, false);
+        let (mut limits, mut is_on_disk) = (self.limits, false);
         for (place, queue) in self.queues.clone() {
-            if is_over || wish.records <= 0 || wish.bytes == 0 {
+            if is_over || limits.records <= 0 || limits.bytes == 0 {
                 break;
             }
-            match queue.acquire(&self.sender.session.member_id, wish) {
+            match queue.acquire(&self.consumer.session.member_id, limits) {
                 Ok(Acquired::Records(lease, locked)) => {
-                    wish.records -= locked
+                    limits.records -= locked
                         .iter()
                         .map(|one| one.last_offset - one.first_offset + 1)
                         .sum::<i64>();
-                    wish.bytes = wish.bytes.saturating_sub(lease.bytes());
+                    limits.bytes = limits.bytes.saturating_sub(lease.bytes());
                     let found = self.of(place);
                     (found.lease, found.locked) = (Some(lease), locked);
                 }
@@ -213,20 +220,20 @@ impl Fetch {
                 Err(code) => self.lose_queue(place, code),
             }
         }
-        if is_on_disk && wish.records == self.wish.records {
-            self.wish.may_wait = true;
-            return Arc::clone(&self.sender.broker).disk.run(move || self.look());
+        if is_on_disk && limits.records == self.limits.records {
+            self.limits.may_wait = true;
+            return Arc::clone(&self.consumer.broker).disk.run(move || self.poll());
         }
         match is_over || self.time_left().is_zero() || self.all().any(|found| found.lease.is_some())
         {
             true => self.send(),
-            false => self.wait(Few::new()),
+            false => self.wait(ShortLogs::new()),
         }
     }
 
     /// Returns the queues that have records, unless these reach the least number of bytes together.
-    fn too_few(&mut self) -> Option<Few> {
-        let (mut few, mut total) = (Few::new(), 0);
+    fn too_few(&mut self) -> Option<ShortLogs> {
+        let (mut few, mut total) = (ShortLogs::new(), 0);
         for (place, queue) in self.queues.clone() {
             match queue.availability(self.bytes_min) {
                 Ok(Availability::Nothing) => {}
@@ -242,10 +249,10 @@ impl Fetch {
     }
 
     /// Waits for records. A queue would wake the request at once if it has a few, so the engine watches the logs of such queues.
-    fn wait(self, few: Few) {
-        let (queues, broker) = (self.queues.clone(), Arc::clone(&self.sender.broker));
+    fn wait(self, few: ShortLogs) {
+        let (queues, broker) = (self.queues.clone(), Arc::clone(&self.consumer.broker));
         let (time, bytes_min) = (self.time_left().min(POLL_INTERVAL), self.bytes_min);
-        let session = Arc::clone(&self.sender.session);
+        let session = Arc::clone(&self.consumer.session);
         let waiter: Arc<dyn Waiter> = Arc::new(Mutex::new(Some(self)));
         for (place, queue) in &queues {
             match few.contains_key(place) {
@@ -270,12 +277,12 @@ impl Fetch {
 
     fn send(self) {
         self.queues.iter().for_each(|(_, queue)| queue.poll());
-        self.sender.session.set_reported(self.found.iter().flat_map(|(topic, partitions)| {
+        self.consumer.session.set_reported(self.found.iter().flat_map(|(topic, partitions)| {
             partitions.iter().map(|(number, found)| ((*topic, *number), found.code))
         }));
         let bytes = self.all().flat_map(|found| &found.lease).map(Lease::bytes).sum();
         let throttle_ms = charge(
-            &self.sender.broker,
+            &self.consumer.broker,
             &self.client,
             &self.client_id,
             Direction::Consume,
@@ -284,19 +291,19 @@ impl Fetch {
         );
         self.answer.outbox().traffic.errors(
             ApiKey::ShareFetch as i16,
-            self.all().flat_map(|found| [found.code, found.code_of_verdicts]),
+            self.all().flat_map(|found| [found.code, found.acknowledge_code]),
         );
-        let image = self.sender.broker.image();
+        let image = self.consumer.broker.image();
         let (mut leaders, mut leases) = (Leaders::new(&image), Vec::new());
         let topics = self.found.into_iter().map(|(topic_id, partitions)| {
             let partitions = partitions.into_iter().map(|(number, found)| {
                 leases.push(found.lease);
-                let codes = [found.code, found.code_of_verdicts];
+                let codes = [found.code, found.acknowledge_code];
                 let (leader_id, leader_epoch) = leaders.of((topic_id, number), &codes);
                 PartitionData::default()
                     .with_partition_index(number)
                     .with_error_code(found.code)
-                    .with_acknowledge_error_code(found.code_of_verdicts)
+                    .with_acknowledge_error_code(found.acknowledge_code)
                     .with_current_leader(LeaderIdAndEpoch { leader_id, leader_epoch })
                     .with_acquired_records(found.locked)
             });
@@ -304,7 +311,7 @@ impl Fetch {
         });
         let response = ShareFetchResponse::default()
             .with_throttle_time_ms(throttle_ms)
-            .with_acquisition_lock_timeout_ms(self.sender.lock_ms())
+            .with_acquisition_lock_timeout_ms(self.consumer.lock_ms())
             .with_responses(topics.collect());
         let nodes = leaders.endpoints(&self.client.endpoint.name);
         let nodes =
@@ -316,6 +323,6 @@ impl Fetch {
 impl Waiter for Mutex<Option<Fetch>> {
     fn wake(&self) -> bool {
         let fetch = self.lock().take();
-        fetch.map(Fetch::look_soon).is_some()
+        fetch.map(Fetch::poll_soon).is_some()
     }
 }

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::verdicts::Place;
+use super::acknowledge::TopicIdPartition;
 use crate::cluster::Image;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -21,7 +21,7 @@ impl<'a> Leaders<'a> {
     }
 
     /// The leader of a partition and its epoch, if one of its error codes says that this broker does not lead it.
-    pub(super) fn of(&mut self, (topic, number): Place, codes: &[i16]) -> (i32, i32) {
+    pub(super) fn of(&mut self, (topic, number): TopicIdPartition, codes: &[i16]) -> (i32, i32) {
         let moves = [Code::NotLeaderOrFollower, Code::FencedLeaderEpoch];
         let image =
             Some(self.image).filter(|_| moves.iter().any(|moved| codes.contains(&moved.code())));

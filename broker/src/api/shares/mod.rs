@@ -2,17 +2,17 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `verdicts.rs` | sessions, and what workers say of their records |
+//! | `acknowledge.rs` | sessions, and what workers say of their records |
 //! | `fetch.rs` | records for workers |
 //! | `leaders.rs` | where a worker finds a partition that has moved |
 //! | `offsets.rs` | tools show, reset and delete offsets |
 
 #![forbid(unsafe_code)]
 
+pub(super) mod acknowledge;
 pub(super) mod fetch;
 mod leaders;
 pub(super) mod offsets;
-pub(super) mod verdicts;
 
 use super::protocols::Protocol;
 use super::{Request, operations};

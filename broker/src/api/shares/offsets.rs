@@ -29,9 +29,9 @@ use loglane_protocol::messages::{self as kafka, TopicName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-type Found = Result<Arc<Topic>, Code>;
+type TopicLookup = Result<Arc<Topic>, Code>;
 
-fn id_of(found: &Found) -> Uuid {
+fn id_of(found: &TopicLookup) -> Uuid {
     found.as_ref().map(|topic| topic.id).unwrap_or_default()
 }
 
@@ -91,7 +91,7 @@ fn wanted(
 fn describe_one(
     broker: &Arc<Broker>,
     group: &StrBytes,
-    found: Found,
+    found: TopicLookup,
     number: i32,
     then: impl FnOnce(Described) + Send + 'static,
 ) {

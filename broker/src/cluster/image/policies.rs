@@ -95,9 +95,11 @@ impl Policies {
     /// Makes them hold in a broker whose cluster has them.
     pub(crate) fn take_effect(&self, security: &Security, groups: &OfGroups) {
         let rules = self.rules.values().cloned().collect();
-        security.tell(self.users.clone(), rules, self.quotas.clone());
+        security.set_from_image(self.users.clone(), rules, self.quotas.clone());
         let of_groups = self.settings_of(GROUP);
-        groups.tell(of_groups.map(|(group, values)| (group.to_owned(), values.clone())).collect());
+        groups.set_from_image(
+            of_groups.map(|(group, values)| (group.to_owned(), values.clone())).collect(),
+        );
     }
 
     /// The settings of all resources of a kind, by their names.

@@ -16,14 +16,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 type Callback = Box<dyn FnOnce(Result<Arc<Replica>, Code>) + Send>;
 
 /// A partition: the key of its topic, and its number.
-type Place = (Uuid, i32);
+type TopicIdPartition = (Uuid, i32);
 
 /// The partitions that are being opened, each with the tasks that wait for it.
 #[derive(Default)]
 pub(super) struct Openings {
     /// How many partitions are being opened. While this is 0, nobody has to take the lock.
     count: AtomicUsize,
-    queues: Mutex<HashMap<Place, Vec<Callback>>>,
+    queues: Mutex<HashMap<TopicIdPartition, Vec<Callback>>>,
 }
 
 impl Openings {
@@ -33,7 +33,7 @@ impl Openings {
     }
 
     /// Puts `then` in the queue of a partition. True if somebody has to open the partition.
-    pub(super) fn add(&self, place: Place, then: Callback) -> bool {
+    pub(super) fn add(&self, place: TopicIdPartition, then: Callback) -> bool {
         let mut queues = self.queues.lock();
         let is_new = !queues.contains_key(&place);
         if is_new {
@@ -49,7 +49,7 @@ impl Openings {
     }
 
     /// Takes the tasks that wait for a partition. If there are none, later tasks get the partition at once.
-    pub(super) fn take(&self, place: &Place) -> Vec<Callback> {
+    pub(super) fn take(&self, place: &TopicIdPartition) -> Vec<Callback> {
         let mut queues = self.queues.lock();
         let waiting = queues.get_mut(place).map(std::mem::take).unwrap_or_default();
         if waiting.is_empty() {
@@ -60,6 +60,6 @@ impl Openings {
     }
 }
 
-pub(super) fn place(topic: &Topic, number: i32) -> Place {
+pub(super) fn place(topic: &Topic, number: i32) -> TopicIdPartition {
     (topic.key, number)
 }

@@ -6,7 +6,7 @@ use super::health::Health;
 use super::leader_state::Assignment;
 use super::logs::Logs;
 use super::replica_metadata::{Leader, ReplicaMetadata};
-use super::watch::{Key, Unserved, Watch};
+use super::watch::{FaultMonitor, Key, Unserved};
 use super::{Ask, Replica, Replicas};
 use crate::cluster::dir_assignments::{Assign, DirAssignments};
 use crate::cluster::fetchers::Fetchers;
@@ -67,7 +67,7 @@ struct Roles<'a> {
     replicas: &'a Replicas,
     fetchers: &'a Fetchers,
     logs: Logs<'a>,
-    watch: Watch<'a>,
+    watch: FaultMonitor<'a>,
     last_run: LastRun,
     /// What was applied last.
     before: Option<Arc<Image>>,
@@ -93,7 +93,7 @@ impl<'a> Roles<'a> {
             replicas,
             fetchers,
             logs: Logs::new(&replicas.dirs),
-            watch: Watch::new(replicas, dir_assignments),
+            watch: FaultMonitor::new(replicas, dir_assignments),
             has_noted_loss: last_run.is_suspect,
             last_run,
             before: None,

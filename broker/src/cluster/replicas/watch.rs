@@ -35,7 +35,7 @@ pub(super) enum Unserved {
     Failed,
 }
 
-pub(super) struct Watch<'a> {
+pub(super) struct FaultMonitor<'a> {
     replicas: &'a Replicas,
     dir_assignments: DirAssignments,
     /// Replicas that have a fault, or whose directory in the metadata has to change.
@@ -70,9 +70,14 @@ pub(super) struct Round {
     pub(super) has_unknown_loss: bool,
 }
 
-impl<'a> Watch<'a> {
-    pub(super) fn new(replicas: &'a Replicas, dir_assignments: DirAssignments) -> Watch<'a> {
-        Watch { replicas, dir_assignments, watched: BTreeMap::new(), full: HashSet::default() }
+impl<'a> FaultMonitor<'a> {
+    pub(super) fn new(replicas: &'a Replicas, dir_assignments: DirAssignments) -> FaultMonitor<'a> {
+        FaultMonitor {
+            replicas,
+            dir_assignments,
+            watched: BTreeMap::new(),
+            full: HashSet::default(),
+        }
     }
 
     /// Has the next round look at a replica.

@@ -57,7 +57,7 @@ pub(super) fn create(
         };
         let result = CreatableTopicResult::default().with_name(topic.name.clone());
         match made {
-            Ok(Made { id, count, settings }) => result
+            Ok(CreatedTopic { id, count, settings }) => result
                 .with_error_message(None)
                 .with_topic_id(id)
                 .with_num_partitions(count)
@@ -70,7 +70,7 @@ pub(super) fn create(
 }
 
 /// A topic that was made, or would have been.
-pub(super) struct Made {
+pub(super) struct CreatedTopic {
     id: Uuid,
     count: i32,
     settings: Stored,
@@ -80,7 +80,7 @@ pub(super) fn create_one(
     controller: &LocalController,
     topic: &CreatableTopic,
     validate_only: bool,
-) -> Result<Made, Refused> {
+) -> Result<CreatedTopic, Refused> {
     let name = topic.name.as_str();
     check_name(name)?;
     if controller.topics.by_name(name).is_some() {
@@ -109,10 +109,10 @@ pub(super) fn create_one(
     let count = count_of(controller, topic)?;
     let shown = i32::try_from(count).unwrap_or(i32::MAX);
     if validate_only {
-        return Ok(Made { id: Uuid::nil(), count: shown, settings });
+        return Ok(CreatedTopic { id: Uuid::nil(), count: shown, settings });
     }
     let id = controller.store.create(name, count, &change).map_err(described)?;
-    Ok(Made { id, count: shown, settings })
+    Ok(CreatedTopic { id, count: shown, settings })
 }
 
 /// How many partitions it gets. There is one broker to put them on.

@@ -27,44 +27,44 @@ pub(super) const FIRST: i32 = 0;
 pub(super) const LAST: i32 = -1;
 
 /// A topic's id, and the number of a partition.
-pub(super) type Place = (Uuid, i32);
+pub(super) type TopicIdPartition = (Uuid, i32);
 
-/// Takes the verdicts for each partition out of the topics of either request.
-macro_rules! verdicts_of {
+/// Takes the acknowledgements for each partition out of the topics of either request.
+macro_rules! acknowledgements_of {
     ($topics:expr) => {{
         let all = $topics
             .into_iter()
             .flat_map(|topic| topic.partitions.into_iter().map(move |one| (topic.topic_id, one)));
         let all = all.map(|(topic, one)| {
             let batches = one.acknowledgement_batches.into_iter();
-            let verdicts = batches.map(|batch| crate::shares::AcknowledgementBatch {
+            let acknowledgements = batches.map(|batch| crate::shares::AcknowledgementBatch {
                 first: batch.first_offset,
                 last: batch.last_offset,
                 kinds: batch.acknowledge_types,
             });
-            ((topic, one.partition_index), verdicts.collect::<Vec<_>>())
+            ((topic, one.partition_index), acknowledgements.collect::<Vec<_>>())
         });
         all.collect::<Vec<_>>()
     }};
 }
-pub(super) use verdicts_of;
+pub(super) use acknowledgements_of;
 
 /// The sender of a request, with its session.
 #[derive(Clone)]
-pub(super) struct Sender {
+pub(super) struct ShareConsumer {
     pub(super) broker: Arc<Broker>,
     pub(super) session: Arc<Session>,
     access: Access,
 }
 
-impl Sender {
+impl ShareConsumer {
     pub(super) fn find(
         broker: &Arc<Broker>,
         (client, access): (&Client, Access),
         group: Option<GroupId>,
         worker: Option<StrBytes>,
         epoch: i32,
-    ) -> Result<Sender, Refusal> {
+    ) -> Result<ShareConsumer, Refusal> {
         let (group, worker) = (group.unwrap_or_default(), worker.unwrap_or_default());
         may(broker, &access, Operation::Read, &group)?;
         if !is_id(&worker) {
@@ -85,10 +85,13 @@ impl Sender {
             code,
             message: format!("the broker has no share session for epoch {epoch}"),
         })?;
-        Ok(Sender { broker: Arc::clone(broker), session, access })
+        Ok(ShareConsumer { broker: Arc::clone(broker), session, access })
     }
 
-    pub(super) fn queue(&self, (topic, number): Place) -> Result<Arc<SharePartition>, Code> {
+    pub(super) fn queue(
+        &self,
+        (topic, number): TopicIdPartition,
+    ) -> Result<Arc<SharePartition>, Code> {
         let topic =
             self.broker.topics.find_allowed(&self.access, Operation::Read, TopicKey::Id(topic))?;
         topic
@@ -103,17 +106,19 @@ impl Sender {
         i32::try_from(rules.lock_ms).unwrap_or(i32::MAX)
     }
 
-    /// Hands verdicts to their queues, and closes the session if this is its last request. `then` gets the code for each partition when they are stored.
+    /// Hands acknowledgements to their queues, and closes the session if this is its last request. `then` gets the code for each partition when they are stored.
     pub(super) fn acknowledge(
         &self,
-        all: Vec<(Place, Vec<AcknowledgementBatch>)>,
+        all: Vec<(TopicIdPartition, Vec<AcknowledgementBatch>)>,
         epoch: i32,
-        then: impl FnOnce(Vec<(Place, i16)>) + Send + 'static,
+        then: impl FnOnce(Vec<(TopicIdPartition, i16)>) + Send + 'static,
     ) {
-        for ((place, verdicts), slot) in gather(all, then) {
+        for ((place, acknowledgements), slot) in gather(all, then) {
             let then = move |stored| slot.set((place, error_code(stored)));
             match self.queue(place) {
-                Ok(queue) => queue.acknowledge(&self.session.member_id, &verdicts, Box::new(then)),
+                Ok(queue) => {
+                    queue.acknowledge(&self.session.member_id, &acknowledgements, Box::new(then))
+                }
                 Err(code) => then(Err(code)),
             }
         }
@@ -126,19 +131,25 @@ impl Sender {
 pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<ShareAcknowledgeRequest>) {
     let Request { body: request, access, client, answer, .. } = from;
     let (response, epoch) = (ShareAcknowledgeResponse::default(), request.share_session_epoch);
-    let sender = match epoch {
+    let consumer = match epoch {
         FIRST => Err(Refusal {
             code: Code::InvalidShareSessionEpoch,
             message: "only a fetch opens a session".to_owned(),
         }),
-        _ => Sender::find(broker, (&client, access), request.group_id, request.member_id, epoch),
+        _ => ShareConsumer::find(
+            broker,
+            (&client, access),
+            request.group_id,
+            request.member_id,
+            epoch,
+        ),
     };
-    match sender {
-        Ok(sender) => {
-            let lock_ms = if answer.version() >= 2 { sender.lock_ms() } else { 0 };
+    match consumer {
+        Ok(consumer) => {
+            let lock_ms = if answer.version() >= 2 { consumer.lock_ms() } else { 0 };
             let response = response.with_acquisition_lock_timeout_ms(lock_ms);
             let context = Arc::clone(&broker.context);
-            sender.acknowledge(verdicts_of!(request.topics), epoch, move |codes| {
+            consumer.acknowledge(acknowledgements_of!(request.topics), epoch, move |codes| {
                 let image = context.image();
                 let mut leaders = Leaders::new(&image);
                 let response = response.with_responses(topics(&codes, &mut leaders));
@@ -156,8 +167,11 @@ pub(in crate::api) fn handle(broker: &Arc<Broker>, from: Request<ShareAcknowledg
     }
 }
 
-fn topics(codes: &[(Place, i16)], leaders: &mut Leaders<'_>) -> Vec<ShareAcknowledgeTopicResponse> {
-    let mut partition = |&(place, error_code): &(Place, i16)| {
+fn topics(
+    codes: &[(TopicIdPartition, i16)],
+    leaders: &mut Leaders<'_>,
+) -> Vec<ShareAcknowledgeTopicResponse> {
+    let mut partition = |&(place, error_code): &(TopicIdPartition, i16)| {
         let (leader_id, leader_epoch) = leaders.of(place, &[error_code]);
         let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
         PartitionData { partition_index: place.1, error_code, error_message: None, current_leader }
