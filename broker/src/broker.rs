@@ -1,4 +1,4 @@
-//! The broker, as the handlers of requests know it.
+//! The broker, as the handlers of requests know it (Kafka: `BrokerServer`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Looks for new certificates of all listeners as long as the broker runs, so that nobody has to restart it for them.
+//! Looks for new certificates of all listeners as long as the broker runs, so that nobody has to restart it for them (Kafka: `SslFactory.reconfigure`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The two clocks of the broker: the steady one is for deadlines, the date for what is stored or shown. `docs/DESIGN.md` says which is for what.
+//! The two clocks of the broker: the steady one is for deadlines, the date for what is stored or shown (Kafka: `Time`). `docs/DESIGN.md` says which is for what.
 //!
 //! A time of one clock is never compared with a time of the other one: while the machine sleeps only the date goes on, and a date that is set
 //! does not move the steady clock.

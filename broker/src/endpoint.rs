@@ -1,4 +1,4 @@
-//! An address at which the broker serves clients, and what they are told of it.
+//! An address at which the broker serves clients, and what they are told of it (Kafka: `Endpoint`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Why a broker does not start or ends, and Kafka's codes for what the engine says.
+//! Why a broker does not start or ends, and Kafka's codes for what the engine says (Kafka: `Errors`).
 
 #![forbid(unsafe_code)]
 

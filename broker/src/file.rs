@@ -1,4 +1,4 @@
-//! Small files of the data directory.
+//! Small files of the data directory (Kafka: `Utils.atomicMoveWithFallback`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Which cluster a directory belongs to.
+//! Which cluster a directory belongs to (Kafka: `MetaProperties`).
 //!
 //! Kafka writes it into `meta.properties`. A directory that has none keeps the id in a file of ours: `kafka-storage.sh format`, by
 //! which Apache Kafka takes a directory over, wants to write `meta.properties` itself.

@@ -1,5 +1,5 @@
 //! Kafka's internal topics, in which coordinators keep what they know, with the same records as Apache
-//! Kafka writes there. So each takes over a directory of the other with all groups and transactions.
+//! Kafka writes there (Kafka: `Topic.isInternal`). So each takes over a directory of the other with all groups and transactions.
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! A replica in the epoch in which this broker leads it. Only when appended records are committed do clients get an acknowledgement, and
-//! consumers see them.
+//! A replica in the epoch in which this broker leads it (Kafka: `Partition.appendRecordsToLeader`). Only when appended records are committed do clients get an
+//! acknowledgement, and consumers see them.
 //!
 //! | broker | a record is committed when |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Where clients are served.
+//! Where clients are served (Kafka: `ListenerName`).
 
 #![forbid(unsafe_code)]
 

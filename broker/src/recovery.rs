@@ -1,4 +1,4 @@
-//! Looks after a recovery: tells in the log how it goes, and lets consumers and retention have what was recovered. After a clean
+//! Looks after a recovery: tells in the log how it goes, and lets consumers and retention have what was recovered (Kafka: `LogManager.loadLogs`). After a clean
 //! stop there is none.
 
 #![forbid(unsafe_code)]

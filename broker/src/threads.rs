@@ -1,4 +1,4 @@
-//! Starts the threads of a server. If one of them panics, the server ends: what the thread was at may be half done, and clients
+//! Starts the threads of a server (Kafka: `KafkaThread`). If one of them panics, the server ends: what the thread was at may be half done, and clients
 //! would wait for it for ever.
 
 #![forbid(unsafe_code)]

@@ -1,4 +1,4 @@
-//! DescribeAcls: rules of who may do what.
+//! DescribeAcls: rules of who may do what (Kafka: `AclApis`).
 
 #![forbid(unsafe_code)]
 

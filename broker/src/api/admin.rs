@@ -1,5 +1,5 @@
-//! Requests that the controller answers: what changes the cluster, and what only a controller knows. If none answers, the client gets an error
-//! for each thing that it has asked for.
+//! Requests that the controller answers: what changes the cluster, and what only a controller knows (Kafka: `ForwardingManager`). If none answers, the client
+//! gets an error for each thing that it has asked for.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Groups of the consumer protocol (KIP-848): one request for members, and one for tools.
+//! Groups of the consumer protocol (KIP-848): one request for members, and one for tools (Kafka: `KafkaApis.handleConsumerGroupHeartbeat`).
 
 #![forbid(unsafe_code)]
 

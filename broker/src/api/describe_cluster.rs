@@ -1,4 +1,4 @@
-//! DescribeCluster: the brokers of the cluster, for tools.
+//! DescribeCluster: the brokers of the cluster, for tools (Kafka: `AuthHelper.computeDescribeClusterResponse`).
 
 #![forbid(unsafe_code)]
 

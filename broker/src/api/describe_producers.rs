@@ -1,4 +1,4 @@
-//! DescribeProducers: what partitions know of their producers.
+//! DescribeProducers: what partitions know of their producers (Kafka: `ReplicaManager.activeProducerState`).
 
 #![forbid(unsafe_code)]
 

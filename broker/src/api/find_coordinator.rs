@@ -1,4 +1,4 @@
-//! FindCoordinator: the broker that leads the partition where Kafka keeps a group or a transactional id.
+//! FindCoordinator: the broker that leads the partition where Kafka keeps a group or a transactional id (Kafka: `KafkaApis.handleFindCoordinatorRequest`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Consumer groups: where their coordinator is, who is in one, and what each member reads.
+//! Consumer groups: where their coordinator is, who is in one, and what each member reads (Kafka: `GroupCoordinatorService`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! ListOffsets: where a log begins and ends, and offsets by time.
+//! ListOffsets: where a log begins and ends, and offsets by time (Kafka: `ReplicaManager.fetchOffset`).
 
 #![forbid(unsafe_code)]
 

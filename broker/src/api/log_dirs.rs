@@ -1,4 +1,5 @@
-//! DescribeLogDirs and AlterReplicaLogDirs: how much room replicas take in the data directories, how much is left, and that none moves.
+//! DescribeLogDirs and AlterReplicaLogDirs: how much room replicas take in the data directories, how much is left, and that none moves (Kafka:
+//! `ReplicaManager.describeLogDirs`).
 
 #![forbid(unsafe_code)]
 

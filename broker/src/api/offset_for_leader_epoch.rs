@@ -1,4 +1,5 @@
-//! OffsetForLeaderEpoch: where the records of a leader epoch end, for readers that check whether theirs were truncated.
+//! OffsetForLeaderEpoch: where the records of a leader epoch end, for readers that check whether theirs were truncated (Kafka:
+//! `ReplicaManager.lastOffsetForLeaderEpoch`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! What clients may do with what they have described, if they ask: bits with Kafka's numbers.
+//! What clients may do with what they have described, if they ask: bits with Kafka's numbers (Kafka: `AuthHelper.authorizedOperations`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Which protocols of groups are switched on. The classic one always is.
+//! Which protocols of groups are switched on (Kafka: `GroupVersion`). The classic one always is.
 
 #![forbid(unsafe_code)]
 

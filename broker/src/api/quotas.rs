@@ -1,4 +1,4 @@
-//! DescribeClientQuotas: how fast clients may be.
+//! DescribeClientQuotas: how fast clients may be (Kafka: `KafkaApis.handleDescribeClientQuotasRequest`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! SaslHandshake and SaslAuthenticate: clients log in.
+//! SaslHandshake and SaslAuthenticate: clients log in (Kafka: `SaslServerAuthenticator`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Groups of Kafka Streams (KIP-1071): one request for members, and one for tools.
+//! Groups of Kafka Streams (KIP-1071): one request for members, and one for tools (Kafka: `KafkaApis.handleStreamsGroupHeartbeat`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Producer ids, and transactions: requests to their coordinator.
+//! Producer ids, and transactions: requests to their coordinator (Kafka: `TransactionCoordinator`).
 
 #![forbid(unsafe_code)]
 

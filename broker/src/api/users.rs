@@ -1,4 +1,4 @@
-//! DescribeUserScramCredentials: who can log in.
+//! DescribeUserScramCredentials: who can log in (Kafka: `ScramImage.describe`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! ApiVersions: the first that most clients ask.
+//! ApiVersions: the first that most clients ask (Kafka: `DefaultApiVersionManager`).
 
 #![forbid(unsafe_code)]
 

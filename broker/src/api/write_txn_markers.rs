@@ -1,4 +1,5 @@
-//! WriteTxnMarkers: ends transactions in partitions that this broker leads. Coordinators send it, and clients to end a transaction that hangs.
+//! WriteTxnMarkers: ends transactions in partitions that this broker leads (Kafka: `KafkaApis.handleWriteTxnMarkersRequest`). Coordinators send it, and
+//! clients to end a transaction that hangs.
 
 #![forbid(unsafe_code)]
 

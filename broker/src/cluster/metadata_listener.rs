@@ -1,4 +1,4 @@
-//! Who is told what the metadata log says.
+//! Who is told what the metadata log says (Kafka: `RaftClient.Listener`).
 
 #![forbid(unsafe_code)]
 

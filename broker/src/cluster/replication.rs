@@ -1,4 +1,4 @@
-//! What the fetchers and the other clients of brokers share.
+//! What the fetchers and the other clients of brokers share (Kafka: `ReplicaFetcherManager`).
 
 #![forbid(unsafe_code)]
 

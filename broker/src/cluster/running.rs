@@ -1,4 +1,4 @@
-//! The threads of a member. They end together, and the broker ends if one of them meets a fault.
+//! The threads of a member (Kafka: `ShutdownableThread`). They end together, and the broker ends if one of them meets a fault.
 
 #![forbid(unsafe_code)]
 

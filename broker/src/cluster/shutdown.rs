@@ -1,4 +1,4 @@
-//! The signal that ends the threads of a member. Each of them checks it while it waits.
+//! The signal that ends the threads of a member (Kafka: `ShutdownableThread.initiateShutdown`). Each of them checks it while it waits.
 
 #![forbid(unsafe_code)]
 

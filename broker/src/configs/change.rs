@@ -1,4 +1,4 @@
-//! What a request changes of a topic's settings: checked as Kafka does, then handed to the engine.
+//! What a request changes of a topic's settings: checked as Kafka does, then handed to the engine (Kafka: `ConfigurationControlManager`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The dynamic settings of a broker: what tools are told of them, and what the log says of those that do not hold.
+//! The dynamic settings of a broker: what tools are told of them, and what the log says of those that do not hold (Kafka: `DynamicBrokerConfig`).
 
 #![forbid(unsafe_code)]
 

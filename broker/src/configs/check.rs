@@ -1,4 +1,4 @@
-//! Whether a value is one that Kafka takes for a topic's setting, and what it says if not. Scripts look for these
+//! Whether a value is one that Kafka takes for a topic's setting, and what it says if not (Kafka: `LogConfig.validate`). Scripts look for these
 //! words, so they are Kafka's.
 
 #![forbid(unsafe_code)]

@@ -1,5 +1,5 @@
 //! What topics have that have no settings of their own: a dynamic default, or else what the broker was started with, or else
-//! Kafka's default.
+//! Kafka's default (Kafka: `DynamicLogConfig`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Settings of groups: what members of the newer protocols cannot say themselves, such as after which silence they are given up.
+//! Settings of groups: what members of the newer protocols cannot say themselves, such as after which silence they are given up (Kafka: `GroupConfigManager`).
 
 #![forbid(unsafe_code)]
 

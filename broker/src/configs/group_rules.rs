@@ -1,4 +1,4 @@
-//! What settings say of groups: how they share out work, and what their members may do.
+//! What settings say of groups: how they share out work, and what their members may do (Kafka: `GroupCoordinatorConfig`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Every setting that a broker of Apache Kafka has, with its type, its default and its range.
+//! Every setting that a broker of Apache Kafka has, with its type, its default and its range (Kafka: `AbstractKafkaConfig`).
 //!
 //! `make kafka-names` writes `kafka.tsv` from Kafka's own classes. `broker/tests/every_setting.rs` says what this broker does with each.
 

@@ -1,4 +1,4 @@
-//! What a broker of an Apache Kafka cluster is told of it before it starts.
+//! What a broker of an Apache Kafka cluster is told of it before it starts (Kafka: `KRaftConfigs`).
 
 #![forbid(unsafe_code)]
 

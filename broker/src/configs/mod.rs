@@ -1,4 +1,4 @@
-//! Kafka's settings as its tools name and show them.
+//! Kafka's settings as its tools name and show them (Kafka: `ConfigHelper`).
 //!
 //! | file | what |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! How a broker is started.
+//! How a broker is started (Kafka: `KafkaConfig`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Gives the engine the settings of a topic, as a whole.
+//! Gives the engine the settings of a topic, as a whole (Kafka: `TopicConfigHandler`).
 //!
 //! If one of them cannot be served, nobody knows which records the topic is to keep. Its cleanup is then paused: it deletes and compacts nothing,
 //! the log says why, and a metric names the setting. The other settings hold.

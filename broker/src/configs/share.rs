@@ -1,4 +1,4 @@
-//! Settings of share groups: those of the broker, and those that a group may have for itself. Names and defaults are Kafka's.
+//! Settings of share groups: those of the broker, and those that a group may have for itself (Kafka: `ShareGroupConfig`). Names and defaults are Kafka's.
 
 #![forbid(unsafe_code)]
 

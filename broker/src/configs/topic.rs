@@ -1,4 +1,4 @@
-//! Every setting that a topic has in Kafka 4.4.0.
+//! Every setting that a topic has in Kafka 4.4.0 (Kafka: `LogConfig`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! What AlterConfigs and IncrementalAlterConfigs have in common: the changes that they ask for, and how they are answered.
+//! What AlterConfigs and IncrementalAlterConfigs have in common: the changes that they ask for, and how they are answered (Kafka: `ConfigAdminManager`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The internal topic of a coordinator: which partition has a key, and which partitions this broker coordinates.
+//! The internal topic of a coordinator: which partition has a key, and which partitions this broker coordinates (Kafka: `CoordinatorRuntime`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The records by which a new cluster of Apache Kafka knows what a directory has.
+//! The records by which a new cluster of Apache Kafka knows what a directory has (Kafka: `BootstrapMetadata`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! A look as metrics, in Prometheus' text format.
+//! A look as metrics, in Prometheus' text format (Kafka: `JmxReporter`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! What the broker is like at a moment, gathered for metrics and for the page: once for all who ask within a second.
+//! What the broker is like at a moment, gathered for metrics and for the page: once for all who ask within a second (Kafka: `BrokerTopicStats`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Where the broker listens, and where clients connect to: the settings that say it together.
+//! Where the broker listens, and where clients connect to: the settings that say it together (Kafka: `SocketServerConfigs`).
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! Whether the broker joins an Apache Kafka cluster, and which one. Without `process.roles=broker` it is a cluster of its own, and nothing here
-//! means anything.
+//! Whether the broker joins an Apache Kafka cluster, and which one (Kafka: `QuorumConfig`). Without `process.roles=broker` it is a cluster of its own, and
+//! nothing here means anything.
 
 #![forbid(unsafe_code)]
 

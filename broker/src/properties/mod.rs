@@ -1,4 +1,4 @@
-//! Kafka's settings of a broker, as its `server.properties` has them.
+//! Kafka's settings of a broker, as its `server.properties` has them (Kafka: `KafkaConfig`).
 //!
 //! | file | what |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Every setting that a broker of Apache Kafka has, and Loglane's own, by name.
+//! Every setting that a broker of Apache Kafka has, and Loglane's own, by name (Kafka: `AbstractKafkaConfig`).
 
 #![forbid(unsafe_code)]
 

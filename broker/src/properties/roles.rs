@@ -1,4 +1,4 @@
-//! Which part in a cluster the settings give this node, and whether the broker can play it.
+//! Which part in a cluster the settings give this node, and whether the broker can play it (Kafka: `ProcessRole`).
 //!
 //! Loglane has no controller. It is a member of a cluster with `process.roles=broker`, and a cluster of its own without roles, or in place
 //! of a node that is its own only controller. In place of any other node it would be a second cluster with the id of the first one.

@@ -1,4 +1,4 @@
-//! The syntax of Java's properties files, in which Kafka has its settings.
+//! The syntax of Java's properties files, in which Kafka has its settings (Kafka: `Utils.loadProps`).
 //!
 //! Java reads them as Latin-1. Here a file that is valid UTF-8 is read as such, which is what its author saw.
 

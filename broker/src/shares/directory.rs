@@ -1,4 +1,4 @@
-//! The share states in a directory, for the commands of the program: they read them beside a broker, and change them while none runs.
+//! The share states in a directory, for the commands of the program: they read them beside a broker, and change them while none runs (Kafka: `ShareGroupCommand`).
 
 #![forbid(unsafe_code)]
 

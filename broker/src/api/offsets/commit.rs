@@ -1,4 +1,4 @@
-//! OffsetCommit.
+//! OffsetCommit (Kafka: `KafkaApis.handleOffsetCommitRequest`).
 
 #![forbid(unsafe_code)]
 

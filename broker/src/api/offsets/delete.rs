@@ -1,4 +1,4 @@
-//! OffsetDelete.
+//! OffsetDelete (Kafka: `KafkaApis.handleOffsetDeleteRequest`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! OffsetFetch.
+//! OffsetFetch (Kafka: `KafkaApis.handleOffsetFetchRequest`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Offsets that consumer groups have committed.
+//! Offsets that consumer groups have committed (Kafka: `OffsetMetadataManager`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! TxnOffsetCommit: offsets that are valid when the producer's transaction is committed.
+//! TxnOffsetCommit: offsets that are valid when the producer's transaction is committed (Kafka: `KafkaApis.handleTxnOffsetCommitRequest`).
 
 #![forbid(unsafe_code)]
 

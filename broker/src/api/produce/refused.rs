@@ -1,4 +1,4 @@
-//! Which records of a batch a topic does not take. Their producer then tells those who sent them from those whose records were
+//! Which records of a batch a topic does not take (Kafka: `LogValidator`). Their producer then tells those who sent them from those whose records were
 //! only in the same batch, and may be sent again.
 
 #![forbid(unsafe_code)]

@@ -1,4 +1,4 @@
-//! Records of transactions: the coordinator knows of each partition before it has the first record of one. Else nobody would
+//! Records of transactions: the coordinator knows of each partition before it has the first record of one (Kafka: `AddPartitionsToTxnManager`). Else nobody would
 //! end the transaction there.
 
 #![forbid(unsafe_code)]

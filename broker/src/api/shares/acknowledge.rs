@@ -1,4 +1,4 @@
-//! ShareAcknowledge, and the part of ShareFetch that does the same: a worker says what has become of its records.
+//! ShareAcknowledge, and the part of ShareFetch that does the same: a worker says what has become of its records (Kafka: `SharePartitionManager.acknowledge`).
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! ShareFetch: stores the acknowledgements that come with it, and then locks further records for the worker. One that finds too few waits for them,
-//! and locks none meanwhile.
+//! ShareFetch: stores the acknowledgements that come with it, and then locks further records for the worker (Kafka: `DelayedShareFetch`). One that finds too
+//! few waits for them, and locks none meanwhile.
 //!
 //! An error of a partition ends the wait only if it is news to the worker. Otherwise a worker that keeps the partition would ask without a pause.
 

@@ -1,4 +1,4 @@
-//! Tells a worker which broker leads a partition now. The worker then goes there without a request for metadata.
+//! Tells a worker which broker leads a partition now (Kafka: `KafkaApis.getCurrentLeader`). The worker then goes there without a request for metadata.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Share groups (KIP-932). This file has their members, and the requests of other brokers to a share coordinator.
+//! Share groups (KIP-932; Kafka: `KafkaApis.handleShareGroupHeartbeat`). This file has their members, and the requests of other brokers to a share coordinator.
 //!
 //! | file | what |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Tools show, reset and delete the offsets of share groups.
+//! Tools show, reset and delete the offsets of share groups (Kafka: `GroupCoordinatorService.describeShareGroupOffsets`).
 
 #![forbid(unsafe_code)]
 

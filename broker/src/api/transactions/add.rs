@@ -1,5 +1,5 @@
 //! AddPartitionsToTxn: of one transaction up to version 3, as clients send it, and of several from version 4 on, as Kafka's
-//! brokers do.
+//! brokers do (Kafka: `KafkaApis.handleAddPartitionsToTxnRequest`).
 
 #![forbid(unsafe_code)]
 

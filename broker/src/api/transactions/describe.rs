@@ -1,4 +1,4 @@
-//! DescribeTransactions and ListTransactions.
+//! DescribeTransactions and ListTransactions (Kafka: `TransactionCoordinator.handleDescribeTransactions`).
 
 #![forbid(unsafe_code)]
 

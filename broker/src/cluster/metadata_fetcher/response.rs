@@ -1,4 +1,4 @@
-//! What a controller answers to a fetch of the metadata log, and the limits of such a fetch.
+//! What a controller answers to a fetch of the metadata log, and the limits of such a fetch (Kafka: `KafkaRaftClient.handleFetchResponse`).
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! Looks for the active controller, when none is known or the known one has failed. Each controller is asked by a thread of its own, so one that
-//! is silent delays nobody.
+//! Looks for the active controller, when none is known or the known one has failed (Kafka: `RequestManager`). Each controller is asked by a thread of its own,
+//! so one that is silent delays nobody.
 
 #![forbid(unsafe_code)]
 

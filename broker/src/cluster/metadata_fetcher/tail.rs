@@ -1,4 +1,4 @@
-//! The end of the metadata log: records above its high watermark, which may still be truncated.
+//! The end of the metadata log: records above its high watermark, which may still be truncated (Kafka: `KafkaRaftLog`).
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! How requests get a replica. If its log is open, they get it at once. If the log is parked, or a single broker has not used it since its
-//! start, another thread opens it first. So no event loop waits for the disk or recovers a partition.
+//! How requests get a replica (Kafka: `HostedPartition`). If its log is open, they get it at once. If the log is parked, or a single broker has not used it
+//! since its start, another thread opens it first. So no event loop waits for the disk or recovers a partition.
 
 #![forbid(unsafe_code)]
 

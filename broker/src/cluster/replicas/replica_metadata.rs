@@ -1,4 +1,4 @@
-//! What the metadata says of one replica and its peers, and whether a replica with a fault should be offline.
+//! What the metadata says of one replica and its peers, and whether a replica with a fault should be offline (Kafka: `PartitionRegistration`).
 //!
 //! | fault | it goes offline if |
 //! |---|---|

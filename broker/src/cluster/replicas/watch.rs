@@ -1,4 +1,4 @@
-//! Takes replicas with a fault offline and brings them back, and tells the operator what happens to them.
+//! Takes replicas with a fault offline and brings them back, and tells the operator what happens to them (Kafka: `LogDirFailureChannel`).
 
 #![forbid(unsafe_code)]
 

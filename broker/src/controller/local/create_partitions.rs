@@ -1,4 +1,4 @@
-//! CreatePartitions: gives a topic of a single broker more partitions.
+//! CreatePartitions: gives a topic of a single broker more partitions (Kafka: `ReplicationControlManager.createPartitions`).
 
 #![forbid(unsafe_code)]
 

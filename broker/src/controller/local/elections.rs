@@ -1,4 +1,4 @@
-//! ElectLeaders and AlterPartitionReassignments of a single broker, which leads all partitions and keeps them.
+//! ElectLeaders and AlterPartitionReassignments of a single broker, which leads all partitions and keeps them (Kafka: `ReplicationControlManager.electLeaders`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! UpdateFeatures: tools ask to raise or lower the features of a cluster. A single broker has its own always at the highest level.
+//! UpdateFeatures: tools ask to raise or lower the features of a cluster (Kafka: `FeatureControlManager`). A single broker has its own always at the highest level.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! DescribeQuorum: who decides about the cluster, as tools show it. A single broker does, alone.
+//! DescribeQuorum: who decides about the cluster, as tools show it (Kafka: `KafkaRaftClient.handleDescribeQuorumRequest`). A single broker does, alone.
 
 #![forbid(unsafe_code)]
 

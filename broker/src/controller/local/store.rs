@@ -1,4 +1,5 @@
-//! The topics of a single broker. The engine stores them with their settings, and each change is published in the metadata image.
+//! The topics of a single broker (Kafka: `ReplicationControlManager`). The engine stores them with their settings, and each change is published in the
+//! metadata image.
 
 #![forbid(unsafe_code)]
 

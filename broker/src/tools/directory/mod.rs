@@ -1,5 +1,5 @@
 //! The groups of a directory that no broker serves: for `loglane groups` and `loglane consume --group`, and for a broker that is
-//! about to serve it.
+//! about to serve it (Kafka: `ConsumerGroupCommand`).
 //!
 //! | file | what |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! The share groups of a directory. `__consumer_offsets` says which partitions a group has, and `__share_group_state` how far it is in each.
+//! The share groups of a directory (Kafka: `ShareGroupCommand`). `__consumer_offsets` says which partitions a group has, and `__share_group_state` how far it
+//! is in each.
 //!
 //! Changes go in the order of the broker's: the group notes what is about to happen, the states change, and the group notes that. So the broker
 //! goes on with whatever a crash has left.
