@@ -159,7 +159,12 @@ impl Server {
         let address = endpoints.first().map(|first| format!("{}:{}", first.host, first.port));
         let shares = Shares::new(&context);
         let program = address.filter(|_| H::SERVES_COMMANDS);
-        let program = program.and_then(|address| Answering::start(&groups, &shares, address));
+        let program = program.and_then(|address| {
+            let why = "`loglane groups` cannot change groups while this broker runs";
+            Answering::start(&groups, &shares, address, &threads)
+                .inspect_err(|error| tracing::warn!(%error, "{why}"))
+                .ok()
+        });
         let broker = Arc::new(Broker {
             shares,
             context,

@@ -20,15 +20,12 @@ mod topic_page;
 pub use prometheus::metrics;
 
 use crate::broker::Broker;
-use crate::net::Loops;
-use crate::runtime::JoinHandle;
+use crate::net::{Loops, Service};
 use crate::threads::Threads;
 use http::{Request, Response, Status};
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use snapshot::{KEEP_EVERY, Watch};
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
@@ -41,9 +38,7 @@ const HEALTH_WAIT: Duration = Duration::from_secs(1);
 /// Serves metrics and the page until it is stopped.
 pub(crate) struct Monitor {
     address: SocketAddr,
-    /// Readable when the threads are to end.
-    end: Arc<OwnedFd>,
-    threads: Vec<JoinHandle>,
+    _service: Service,
 }
 
 impl Monitor {
@@ -55,64 +50,27 @@ impl Monitor {
     ) -> io::Result<Monitor> {
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
-        let end = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
-        let (listener, watch) = (Arc::new(listener), Arc::new(Watch::new(broker, loops)));
-        let mut monitor = Monitor { address, end, threads: Vec::new() };
-        for _ in 0..THREADS {
-            let (listener, watch) = (Arc::clone(&listener), Arc::clone(&watch));
-            let end = Arc::clone(&monitor.end);
-            let run = move || {
-                if let Err(error) = run(&listener, &end, &watch) {
-                    tracing::error!(%error, "metrics and the page are not served any more");
-                }
-            };
-            monitor.threads.push(threads.start("loglane-monitor", run)?);
-        }
-        Ok(monitor)
+        let watch = Watch::new(broker, loops);
+        let accept = move |listener: &TcpListener| {
+            // If nobody has come, it is time for a snapshot, so that there are rates when somebody does.
+            let (client, _) =
+                listener.accept().inspect_err(|_| drop(watch.look_within(KEEP_EVERY)))?;
+            if let Err(error) = http::serve(client, |request| answer(&watch, request)) {
+                tracing::debug!(%error, "a reader of metrics or of the page has gone");
+            }
+            Ok(())
+        };
+        let _service = Service::start(
+            (threads, "loglane-monitor", THREADS),
+            listener,
+            Some(KEEP_EVERY),
+            accept,
+        )?;
+        Ok(Monitor { address, _service })
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
-    }
-}
-
-impl Drop for Monitor {
-    fn drop(&mut self) {
-        // It is written to once, so it has room.
-        let _ = rustix::io::write(&*self.end, &1_u64.to_ne_bytes());
-        for thread in self.threads.drain(..) {
-            thread.join();
-        }
-    }
-}
-
-fn run(listener: &TcpListener, end: &OwnedFd, watch: &Watch) -> io::Result<()> {
-    let wait = Timespec { tv_sec: KEEP_EVERY.as_secs().cast_signed(), tv_nsec: 0 };
-    loop {
-        let mut fds = [PollFd::new(listener, PollFlags::IN), PollFd::new(end, PollFlags::IN)];
-        match poll(&mut fds, Some(&wait)) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => {}
-            Err(error) => return Err(error.into()),
-        }
-        let [_, ended] = &fds;
-        if !ended.revents().is_empty() {
-            return Ok(());
-        }
-        match listener.accept() {
-            Ok((client, _)) => {
-                if let Err(error) = http::serve(client, |request| answer(watch, request)) {
-                    tracing::debug!(%error, "a reader of metrics or of the page has gone");
-                }
-            }
-            // Nobody came, or another thread was first: time for a look, so that there are rates when somebody comes.
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                watch.look_within(KEEP_EVERY);
-            }
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a reader of metrics or of the page");
-                std::thread::sleep(Duration::from_millis(100));
-            }
-        }
     }
 }
 

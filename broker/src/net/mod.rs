@@ -28,6 +28,7 @@ mod request_memory;
 mod responder;
 mod response;
 mod response_memory;
+mod service;
 #[cfg(test)]
 pub(crate) mod simulated;
 mod stream;
@@ -43,4 +44,5 @@ pub(crate) use request_memory::Memory;
 pub(crate) use responder::Responder;
 pub(crate) use response::Response;
 pub(crate) use response_memory::ResponseMemory;
+pub(crate) use service::Service;
 pub(crate) use traffic::Totals;

@@ -6,19 +6,18 @@ use super::Place;
 use super::ask::{self, Refusal, Request, Response};
 use crate::context::Context;
 use crate::groups::{Committer, Groups, OffsetLookup, ShardContext};
+use crate::net::Service;
 use crate::shares::Shares;
+use crate::threads::Threads;
 use crate::topics::Topic;
 use loglane::Offset;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
-use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::fd::OwnedFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Weak};
-use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
 /// A request of the program: some 60 bytes for each partition.
@@ -31,91 +30,37 @@ const CHANGE_TIME: Duration = Duration::from_secs(50);
 /// Answers the program until it is dropped.
 pub(crate) struct Answering {
     dir: PathBuf,
-    /// Readable when the thread is to end.
-    end: Arc<OwnedFd>,
-    thread: Option<JoinHandle<()>>,
+    _service: Service,
 }
 
 impl Answering {
-    /// `address` is where clients reach the broker. `None` on a file system that has no sockets: the program's commands then wait for the
+    /// `address` is where clients reach the broker. It fails on a file system that has no sockets: the program's commands then wait for the
     /// broker's end.
     pub(crate) fn start(
         groups: &Arc<Groups>,
         shares: &Arc<Shares>,
         address: String,
-    ) -> Option<Answering> {
-        let started = Answering::try_start(groups, shares, address);
-        started
-            .inspect_err(|error| {
-                tracing::warn!(%error, "`loglane groups` cannot change groups while this broker runs");
-            })
-            .ok()
-    }
-
-    fn try_start(
-        groups: &Arc<Groups>,
-        shares: &Arc<Shares>,
-        address: String,
+        threads: &Threads,
     ) -> io::Result<Answering> {
         let dir = groups.context.options.dir.clone();
         let listener = ask::listen(&dir)?;
         listener.set_nonblocking(true)?;
-        let end = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
-        let (ended, groups, shares) =
-            (Arc::clone(&end), Arc::downgrade(groups), Arc::downgrade(shares));
-        let run = move || {
-            if let Err(error) = run(&listener, &ended, &groups, &shares, &address) {
-                tracing::error!(%error, "the program's commands are not answered any more");
+        let (groups, shares) = (Arc::clone(groups), Arc::clone(shares));
+        let accept = move |listener: &UnixListener| {
+            if let Err(error) = serve(&groups, Arc::clone(&shares), &address, listener.accept()?.0)
+            {
+                tracing::debug!(%error, "a command of the program has gone");
             }
+            Ok(())
         };
-        let thread = Some(Builder::new().name("loglane-program".into()).spawn(run)?);
-        Ok(Answering { dir, end, thread })
+        let _service = Service::start((threads, "loglane-program", 1), listener, None, accept)?;
+        Ok(Answering { dir, _service })
     }
 }
 
 impl Drop for Answering {
     fn drop(&mut self) {
-        // It is written to once, so it has room.
-        let _ = rustix::io::write(&*self.end, &1_u64.to_ne_bytes());
-        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
-            tracing::error!("the thread that answers the program panicked");
-        }
         ask::end(&self.dir);
-    }
-}
-
-fn run(
-    listener: &UnixListener,
-    end: &OwnedFd,
-    groups: &Weak<Groups>,
-    shares: &Weak<Shares>,
-    address: &str,
-) -> io::Result<()> {
-    loop {
-        let mut fds = [PollFd::new(listener, PollFlags::IN), PollFd::new(end, PollFlags::IN)];
-        match poll(&mut fds, None) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => {}
-            Err(error) => return Err(error.into()),
-        }
-        let [_, ended] = &fds;
-        if !ended.revents().is_empty() {
-            return Ok(());
-        }
-        match listener.accept() {
-            Ok((client, _)) => {
-                let Some((groups, shares)) = groups.upgrade().zip(shares.upgrade()) else {
-                    return Ok(());
-                };
-                if let Err(error) = serve(&groups, shares, address, client) {
-                    tracing::debug!(%error, "a command of the program has gone");
-                }
-            }
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a command of the program");
-                std::thread::sleep(Duration::from_millis(100));
-            }
-        }
     }
 }
 
