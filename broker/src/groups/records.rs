@@ -19,7 +19,7 @@ use super::{own, streams};
 use crate::coordinator::{numbered, read_key, read_value, write_key, write_value};
 use bytes::Bytes;
 use loglane::Uuid;
-use loglane_protocol::messages::group_metadata_value::MemberMetadata;
+pub(super) use loglane_protocol::messages::group_metadata_value::MemberMetadata as StoredMember;
 use loglane_protocol::messages::{
     GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
 };
@@ -76,7 +76,7 @@ pub(crate) struct Committed {
 }
 
 /// A group as it was when its last rebalance was complete.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct StoredGroup {
     pub(super) protocol_type: StrBytes,
     pub(super) generation: i32,
@@ -85,18 +85,6 @@ pub(super) struct StoredGroup {
     /// Since when it is in its state.
     pub(super) since_ms: Option<i64>,
     pub(super) members: Vec<StoredMember>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct StoredMember {
-    pub(super) id: StrBytes,
-    pub(super) instance: Option<StrBytes>,
-    pub(super) client_id: StrBytes,
-    pub(super) client_host: StrBytes,
-    pub(super) rebalance_timeout_ms: i32,
-    pub(super) session_timeout_ms: i32,
-    pub(super) subscription: Bytes,
-    pub(super) assignment: Bytes,
 }
 
 impl Key {
@@ -182,7 +170,7 @@ impl StoredGroup {
             protocol: value.protocol,
             leader: value.leader,
             since_ms: Some(value.current_state_timestamp).filter(|time| *time >= 0),
-            members: value.members.into_iter().map(StoredMember::from_value).collect(),
+            members: value.members,
         })
     }
 
@@ -193,41 +181,9 @@ impl StoredGroup {
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
             current_state_timestamp: self.since_ms.unwrap_or(-1),
-            members: self.members.iter().map(StoredMember::to_value).collect(),
+            members: self.members.clone(),
         };
         write_value(&value, 3)
-    }
-}
-
-impl StoredMember {
-    fn from_value(value: MemberMetadata) -> StoredMember {
-        StoredMember {
-            id: value.member_id,
-            instance: value.group_instance_id,
-            client_id: value.client_id,
-            client_host: value.client_host,
-            // Members of old clients have one timeout for both.
-            rebalance_timeout_ms: match value.rebalance_timeout {
-                -1 => value.session_timeout,
-                timeout => timeout,
-            },
-            session_timeout_ms: value.session_timeout,
-            subscription: value.subscription,
-            assignment: value.assignment,
-        }
-    }
-
-    fn to_value(&self) -> MemberMetadata {
-        MemberMetadata {
-            member_id: self.id.clone(),
-            group_instance_id: self.instance.clone(),
-            client_id: self.client_id.clone(),
-            client_host: self.client_host.clone(),
-            rebalance_timeout: self.rebalance_timeout_ms,
-            session_timeout: self.session_timeout_ms,
-            subscription: self.subscription.clone(),
-            assignment: self.assignment.clone(),
-        }
     }
 }
 

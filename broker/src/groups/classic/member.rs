@@ -33,18 +33,22 @@ pub(in crate::groups) struct Member {
 impl Member {
     pub(super) fn load(stored: StoredMember, protocol: &StrBytes, now: Now) -> (StrBytes, Self) {
         let member = Member {
-            instance: stored.instance,
+            instance: stored.group_instance_id,
             client_id: stored.client_id,
             client_host: stored.client_host,
-            rebalance_timeout_ms: stored.rebalance_timeout_ms,
-            session_timeout_ms: stored.session_timeout_ms,
+            // Members of old clients have one timeout for both.
+            rebalance_timeout_ms: match stored.rebalance_timeout {
+                -1 => stored.session_timeout,
+                timeout => timeout,
+            },
+            session_timeout_ms: stored.session_timeout,
             protocols: vec![(protocol.clone(), stored.subscription)],
             assignment: stored.assignment,
             has_synced: true,
-            due_ms: now.steady_ms + i64::from(stored.session_timeout_ms),
+            due_ms: now.steady_ms + i64::from(stored.session_timeout),
             ..Member::default()
         };
-        (stored.id, member)
+        (stored.member_id, member)
     }
 
     /// What it says in a protocol.

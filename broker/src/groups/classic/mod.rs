@@ -124,12 +124,12 @@ impl ClassicGroup {
     pub(super) fn to_stored(&self) -> StoredGroup {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let members = self.members.iter().map(|(id, member)| StoredMember {
-            id: id.clone(),
-            instance: member.instance.clone(),
+            member_id: id.clone(),
+            group_instance_id: member.instance.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
-            rebalance_timeout_ms: member.rebalance_timeout_ms,
-            session_timeout_ms: member.session_timeout_ms,
+            rebalance_timeout: member.rebalance_timeout_ms,
+            session_timeout: member.session_timeout_ms,
             subscription: member.metadata(protocol),
             assignment: member.assignment.clone(),
         });

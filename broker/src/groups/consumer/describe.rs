@@ -22,8 +22,8 @@ impl ConsumerGroup {
     pub(in crate::groups) fn state(&self) -> &'static str {
         match () {
             () if self.members.is_empty() => "Empty",
-            () if self.value.epoch > self.target.epoch => "Assigning",
-            () if self.members.are_reconciled(self.target.epoch) => "Stable",
+            () if self.value.epoch > self.target.assignment_epoch => "Assigning",
+            () if self.members.are_reconciled(self.target.assignment_epoch) => "Stable",
             () => "Reconciling",
         }
     }
@@ -60,7 +60,7 @@ impl ConsumerGroup {
             .with_group_id(GroupId(id.clone()))
             .with_group_state(StrBytes::from_static_str(self.state()))
             .with_group_epoch(self.value.epoch)
-            .with_assignment_epoch(self.target.epoch)
+            .with_assignment_epoch(self.target.assignment_epoch)
             .with_assignor_name(StrBytes::from_static_str(self.assignor(assignors).name()))
             .with_members(members.collect())
     }

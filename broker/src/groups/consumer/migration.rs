@@ -25,8 +25,8 @@ impl ConsumerGroup {
     ) -> Option<ConsumerGroup> {
         let epoch = migrating.generation;
         let mut group = ConsumerGroup {
-            value: GroupValue { epoch, topics_hash: 0 },
-            target: TargetEpoch { epoch, made_ms: 0 },
+            value: GroupValue { epoch, metadata_hash: 0 },
+            target: TargetEpoch { assignment_epoch: epoch, assignment_timestamp: 0 },
             ..ConsumerGroup::default()
         };
         for (id, migrating) in migrating.members {

@@ -32,6 +32,7 @@ use super::Code;
 use super::modern::{MemberState, Members, Protocol as _, unknown, without_epochs};
 use crate::clock::Now;
 use crate::configs::Assignor;
+use crate::groups::recorded::write;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::consumer_group_heartbeat_response::{
@@ -178,7 +179,7 @@ impl ConsumerGroup {
         };
         changes.extend(self.members.reconcile(
             id,
-            (self.target.epoch, None),
+            (self.target.assignment_epoch, None),
             owned,
             context.now.steady_ms,
             owns,
@@ -187,7 +188,7 @@ impl ConsumerGroup {
 
     /// Gives each member its target, if the group has changed since the last time.
     fn update_targets(&mut self, context: &GroupContext<'_>, changes: &mut Changes) {
-        if self.target.epoch >= self.value.epoch {
+        if self.target.assignment_epoch >= self.value.epoch {
             return;
         }
         let (subscribers, counts) = self.subscribers(context);
@@ -202,8 +203,11 @@ impl ConsumerGroup {
                 member.target = target;
             }
         }
-        self.target = TargetEpoch { epoch: self.value.epoch, made_ms: context.now.date_ms };
-        changes.push((RecordKey::TargetEpoch, Some(self.target.write())));
+        self.target = TargetEpoch {
+            assignment_epoch: self.value.epoch,
+            assignment_timestamp: context.now.date_ms,
+        };
+        changes.push((RecordKey::TargetEpoch, Some(write(&self.target))));
     }
 
     /// The assignor that most members ask for, of those that there are.

@@ -29,8 +29,11 @@ use loglane_protocol::messages::consumer_group_member_metadata_value::{
 use loglane_protocol::messages::consumer_group_target_assignment_member_value::TopicPartition;
 use loglane_protocol::messages::{
     ConsumerGroupCurrentMemberAssignmentValue, ConsumerGroupMemberMetadataValue,
-    ConsumerGroupMetadataValue, ConsumerGroupRegularExpressionValue,
-    ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataValue,
+    ConsumerGroupRegularExpressionValue, ConsumerGroupTargetAssignmentMemberValue,
+};
+pub(super) use loglane_protocol::messages::{
+    ConsumerGroupMetadataValue as GroupValue,
+    ConsumerGroupTargetAssignmentMetadataValue as TargetEpoch,
 };
 use std::collections::BTreeSet;
 
@@ -45,20 +48,6 @@ pub(in crate::groups) enum RecordKey {
     Target(StrBytes),
     Current(StrBytes),
     Pattern(StrBytes),
-}
-
-/// Epoch and hash.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct GroupValue {
-    pub(super) epoch: i32,
-    pub(super) topics_hash: i64,
-}
-
-/// Epoch of the target assignment, and when it was made.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct TargetEpoch {
-    pub(super) epoch: i32,
-    pub(super) made_ms: i64,
 }
 
 /// Topics that match a regular expression.
@@ -92,32 +81,6 @@ impl GroupRecordKey for RecordKey {
             RecordKey::Current(member) => (8, Some(member)),
             RecordKey::Pattern(pattern) => (16, Some(pattern)),
         }
-    }
-}
-
-impl GroupValue {
-    pub(super) fn read(value: &[u8]) -> Option<GroupValue> {
-        let ConsumerGroupMetadataValue { epoch, metadata_hash } = read_value(value)?;
-        Some(GroupValue { epoch, topics_hash: metadata_hash })
-    }
-
-    pub(super) fn write(self) -> Bytes {
-        let GroupValue { epoch, topics_hash } = self;
-        write(&ConsumerGroupMetadataValue { epoch, metadata_hash: topics_hash })
-    }
-}
-
-impl TargetEpoch {
-    pub(super) fn read(value: &[u8]) -> Option<TargetEpoch> {
-        let value: ConsumerGroupTargetAssignmentMetadataValue = read_value(value)?;
-        Some(TargetEpoch { epoch: value.assignment_epoch, made_ms: value.assignment_timestamp })
-    }
-
-    pub(super) fn write(self) -> Bytes {
-        write(&ConsumerGroupTargetAssignmentMetadataValue {
-            assignment_epoch: self.epoch,
-            assignment_timestamp: self.made_ms,
-        })
     }
 }
 
@@ -279,12 +242,12 @@ mod tests {
     #[test]
     fn records_are_those_of_kafka_byte_for_byte() {
         let topic = Uuid::from_u64_pair(1, 2);
-        let group = GroupValue { epoch: 7, topics_hash: -2 };
-        assert_eq!(GroupValue::read(&bytes(GROUP)), Some(group));
-        assert_eq!(group.write(), bytes(GROUP));
-        let epoch = TargetEpoch { epoch: 7, made_ms: 9 };
-        assert_eq!(TargetEpoch::read(&bytes(TARGET_EPOCH)), Some(epoch));
-        assert_eq!(epoch.write(), bytes(TARGET_EPOCH));
+        let group = GroupValue { epoch: 7, metadata_hash: -2 };
+        assert_eq!(read_value(&bytes(GROUP)), Some(group.clone()));
+        assert_eq!(write(&group), bytes(GROUP));
+        let epoch = TargetEpoch { assignment_epoch: 7, assignment_timestamp: 9 };
+        assert_eq!(read_value(&bytes(TARGET_EPOCH)), Some(epoch.clone()));
+        assert_eq!(write(&epoch), bytes(TARGET_EPOCH));
         let target = Assignment::from([(topic, [0, 3].into())]);
         assert_eq!(read_target(&bytes(TARGET)), Some(target.clone()));
         assert_eq!(MemberMetadata::write_target(&target), bytes(TARGET));

@@ -4,9 +4,11 @@
 
 use super::super::recorded::Recorded;
 use super::member::MemberMetadata;
-use super::records::{self, GroupValue, TargetEpoch};
+use super::records::{self, TargetEpoch};
 use super::{Changes, ConsumerGroup, GroupContext, Matches, RecordKey};
+use crate::coordinator::read_value;
 use crate::groups::modern::Members;
+use crate::groups::recorded::write;
 
 impl ConsumerGroup {
     /// Takes in a record from the log. `None` if it cannot be read.
@@ -20,9 +22,9 @@ impl ConsumerGroup {
             return Some(());
         };
         match record {
-            RecordKey::Group => self.value = GroupValue::read(value)?,
+            RecordKey::Group => self.value = read_value(value)?,
             RecordKey::OldTopics => self.has_old_topics = true,
-            RecordKey::TargetEpoch => self.target = TargetEpoch::read(value)?,
+            RecordKey::TargetEpoch => self.target = read_value(value)?,
             RecordKey::Member(id) => {
                 self.members.entry(id).or_default().metadata = MemberMetadata::read(value)?;
             }
@@ -77,8 +79,8 @@ impl Recorded for ConsumerGroup {
 
     fn all(&self) -> Changes {
         let mut all = vec![
-            (RecordKey::Group, Some(self.value.write())),
-            (RecordKey::TargetEpoch, Some(self.target.write())),
+            (RecordKey::Group, Some(write(&self.value))),
+            (RecordKey::TargetEpoch, Some(write(&self.target))),
         ];
         all.extend(self.members.records());
         let patterns = self.patterns.iter();

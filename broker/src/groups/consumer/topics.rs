@@ -5,6 +5,7 @@
 use super::assign::Subscriber;
 use super::member::{Member, MemberMetadata};
 use super::{Changes, ConsumerGroup, GroupContext, RecordKey};
+use crate::groups::recorded::write;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,13 +27,13 @@ impl ConsumerGroup {
         }
         self.seen_version = Some(context.topics_version);
         let hash = self.topics_hash(context);
-        if has_changed || hash != self.value.topics_hash {
+        if has_changed || hash != self.value.metadata_hash {
             // In Kafka a new group has epoch 1, and leaves it when a member reads something.
             let reads = |member: &Member| self.names_of(&member.metadata).next().is_some();
             let is_skipped = self.value.epoch == 0 && self.members.values().any(reads);
             self.value.epoch += 1 + i32::from(is_skipped);
-            self.value.topics_hash = hash;
-            changes.push((RecordKey::Group, Some(self.value.write())));
+            self.value.metadata_hash = hash;
+            changes.push((RecordKey::Group, Some(write(&self.value))));
             if std::mem::take(&mut self.has_old_topics) {
                 changes.push((RecordKey::OldTopics, None));
             }
