@@ -31,6 +31,10 @@ pub(crate) enum Bug {
     ResignedCoordinatorRefuses,
     /// A leader trusts its epochs where compaction has removed the records.
     GapHidesDivergence,
+    /// A request waits for a silent controller though another one leads.
+    SilentControllerAwaited,
+    /// A coordinator keeps a change in memory that it could not store.
+    RefusedChangeKept,
 }
 
 /// True if this bug is planted on this thread.

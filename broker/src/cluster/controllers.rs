@@ -11,6 +11,7 @@
 use super::Shutdown;
 use super::client::{Backoff, Client, Destination};
 use super::connection::{Address, ClientSecurity, Connection, NodeApiVersions, api_name};
+use crate::planted::{Bug, planted};
 use crate::runtime;
 use crate::sync::Mutex;
 use loglane_protocol::Request;
@@ -144,7 +145,10 @@ impl Destination for Arc<Controllers> {
     fn connect(&self, leader: &Leader) -> io::Result<Connection> {
         let (controllers, address) = (Arc::clone(self), leader.address.clone());
         // A controller that is elected again is there, and answers.
-        let is_replaced = move || controllers.leader().is_some_and(|now| now.address != address);
+        let is_replaced = move || {
+            controllers.leader().is_some_and(|now| now.address != address)
+                && !planted(Bug::SilentControllerAwaited)
+        };
         let connection =
             Connection::open_unless(&leader.address, &self.security, &self.end, is_replaced)?;
         *self.api_versions.lock() = Arc::new(connection.api_versions.clone());

@@ -281,6 +281,7 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
                 writes.unwritten.push_back(write);
             }
         }
+        undone.retain(|_| !planted(Bug::RefusedChangeKept));
         undone.into_iter().rev().for_each(|settle| settle(self, WriteOutcome::RolledBack));
         answers.into_iter().for_each(|(answer, result)| answer(self, result));
         if self.log.writes.postponed > 0 {

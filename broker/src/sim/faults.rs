@@ -6,6 +6,7 @@ use super::brokers::{CAPACITY, DIR, Node};
 use super::clients::{COMPACTED, UNCLEAN, any_broker};
 use super::network::{BROKERS, NODES};
 use super::producers::produce_some;
+use super::quorum::SESSION_TIMEOUT;
 use super::scheduler::{Key, notify, sleep};
 use super::{World, ms, world};
 use loglane::io::EntryKind;
@@ -104,6 +105,17 @@ impl World {
                 self.quorum(|quorum| quorum.fail_over());
                 if self.one_in(2) {
                     BROKERS.iter().for_each(|broker| self.block(old, *broker, time));
+                }
+                // Without other faults, all brokers are back when their fetches of metadata have timed out.
+                if self.plan.fault_count == 1 {
+                    sleep(SESSION_TIMEOUT + ms(1_200));
+                    let is_fenced =
+                        |node: &usize| !self.quorum.borrow().is_active(BrokerId(*node as i32));
+                    if let Some(node) = BROKERS.into_iter().find(is_fenced) {
+                        self.violate(format!(
+                            "broker {node} is fenced, though a controller is active"
+                        ));
+                    }
                 }
             }
             LateMetadata => self.metadata_late_until.borrow_mut()[node] = self.now.get() + time,

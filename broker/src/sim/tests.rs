@@ -115,7 +115,7 @@ fn a_seed_gives_the_same_trace_twice() {
 }
 
 /// Each bug, with the faults and workloads of the lives in which it is looked for.
-const PLANTED_BUGS: [(Bug, &[Fault], &[Workload]); 13] = [
+const PLANTED_BUGS: [(Bug, &[Fault], &[Workload]); 15] = [
     (Bug::AcksAllAsOne, &[Election], &[]),
     (Bug::DivergingFetchCounts, &[Election, LateMetadata], &[Compaction, Retention]),
     (Bug::LogEndAsDurable, &[SlowDisk], &[]),
@@ -129,6 +129,8 @@ const PLANTED_BUGS: [(Bug, &[Fault], &[Workload]); 13] = [
     (Bug::StrayKept, &[Kill, Reassignment], &[]),
     (Bug::ResignedCoordinatorRefuses, &[Election, SlowDisk], &[Transactions]),
     (Bug::GapHidesDivergence, &[LongAbsence], &[Compaction]),
+    (Bug::SilentControllerAwaited, &[ControllerFailover], &[]),
+    (Bug::RefusedChangeKept, &[FullDisk], &[Transactions, Group]),
 ];
 
 fn plan_for(bug: Bug, seed: u64) -> Plan {
@@ -136,7 +138,10 @@ fn plan_for(bug: Bug, seed: u64) -> Plan {
     Plan {
         faults: faults.to_vec(),
         workloads: workloads.to_vec(),
-        fault_count: if matches!(faults, [UncleanElection | DamagedDisk | LongAbsence]) {
+        fault_count: if matches!(
+            faults,
+            [UncleanElection | DamagedDisk | LongAbsence | ControllerFailover]
+        ) {
             1
         } else {
             10
