@@ -10,6 +10,7 @@ use crate::config::PartitionSettings;
 use crate::config::SettingsChange;
 use crate::error::{Error, Result};
 use crate::folders;
+use crate::offset::Offset;
 use crate::partition::Partition;
 use crate::planted::{Bug, planted};
 use crate::recovery::{Checkpoints, Mode};
@@ -50,7 +51,9 @@ impl Core {
             return Err(Error::AlreadyExists { what: format!("topic {topic} with another id") });
         }
         let id = id.or(given).unwrap_or_else(Uuid::new_v4);
-        if partition_range.len() > 1 {
+        let has_predecessor =
+            |index| new_name(&topic, index).is_ok_and(|name| self.is_in_journals(name, id));
+        if partition_range.len() > 1 || has_predecessor(partition_range.start) {
             change.intend(Kind::Make, Some(id), partition_range.clone())?;
         }
         let mut made = Vec::new();
@@ -59,7 +62,11 @@ impl Core {
             let config = settings(&name)?;
             let is_first = sibling.is_none() && partition_index == partition_range.start;
             made.push(self.create_partition(name, id, is_first, config, asked)?);
-            Ok(())
+            // Until the reset is on disk, the intent has a restart remove the partition.
+            match made.last().filter(|_| has_predecessor(partition_index)) {
+                Some((_, partition)) => partition.reset(Offset(0)).map(drop),
+                None => Ok(()),
+            }
         });
         let result = match planted(Bug::TopicIntentClearedEarly) {
             true => result.and_then(|()| change.end()).and_then(|()| self.sync_dir()),
@@ -72,8 +79,17 @@ impl Core {
             return Err(error);
         }
         let (entries, partitions): (Vec<Entry>, Vec<Partition>) = made.into_iter().unzip();
+        entries.iter().for_each(|entry| _ = self.removed.lock().remove(&entry.name));
         self.registry.insert_all(entries);
         Ok(partitions)
+    }
+
+    /// True if journals may have records of an earlier partition with the same name and topic id. A recovery would write them into
+    /// the new one, unless a reset revokes them.
+    fn is_in_journals(&self, name: TopicPartition, id: Uuid) -> bool {
+        let (key, replay) = ((name, Some(id)), self.replay.lock().clone());
+        replay.is_some_and(|replay| replay.logs.contains_key(&key))
+            || self.removed.lock().contains(&key.0)
     }
 
     /// Removes partitions that nobody has seen yet.

@@ -9,7 +9,6 @@ use super::{Engine, retain};
 use crate::config::{PartitionSettings, SettingsChange};
 use crate::error::{Error, Result};
 use crate::folders;
-use crate::offset::Offset;
 use crate::partition::Partition;
 use crate::topic::TopicPartition;
 use std::path::PathBuf;
@@ -88,24 +87,7 @@ impl Engine {
         let partition_range = partition..partition.saturating_add(1);
         let made =
             self.core.create_partitions(&mut change, partition_range, id, None, settings)?.pop();
-        let made = made.ok_or_else(|| Error::NotFound { what: format!("partition {name}") })?;
-        if self.is_in_journals(&made)
-            && let Err(error) = made.reset(Offset(0))
-        {
-            self.core.delete_partitions(&mut change, &[self.core.registry.get(&name)?])?;
-            return Err(error);
-        }
-        self.core.removed.lock().remove(&name);
-        Ok(made)
-    }
-
-    /// True if journals may have records of an earlier partition with the same name and topic id. A recovery would write them into
-    /// the new one, unless a reset revokes them.
-    fn is_in_journals(&self, new: &Partition) -> bool {
-        let key = (new.name().clone(), new.topic_id());
-        let replay = self.core.replay.lock().clone();
-        replay.is_some_and(|replay| replay.logs.contains_key(&key))
-            || self.core.removed.lock().contains(new.name())
+        made.ok_or_else(|| Error::NotFound { what: format!("partition {name}") })
     }
 
     /// Deletes one partition: its directory is renamed at once and removed in the background; its
@@ -206,8 +188,10 @@ mod tests {
     fn a_crash_does_not_bring_the_records_of_a_deleted_replica_into_its_successor() {
         use crate::engine::Threads;
         use crate::io::sim::{CrashKind, SimWorld};
-        for crashes_between in [false, true] {
-            let world = SimWorld::new(1);
+        // The power also fails at each I/O of the successor's creation.
+        let cases = (0..120).flat_map(|cut| [(cut, false), (cut, true)]);
+        for (cut, crashes_between) in cases {
+            let world = SimWorld::new(cut);
             world.make_dir_all("/data");
             let open = || {
                 let mut config = Config::new("/data");
@@ -234,9 +218,15 @@ mod tests {
             if crashes_between {
                 engine = restart(engine);
             }
-            engine.create_replica("t", id, 0, &none).unwrap();
-            let engine = restart(engine);
-            assert_eq!(engine.partition("t", 0).unwrap().log_end_offset(), Offset(0));
+            world.cut_at(world.ios() + cut, CrashKind::Power);
+            let is_made = engine.create_replica("t", id, 0, &none).is_ok();
+            assert!(is_made || cut < 119, "the creation takes more I/Os");
+            match restart(engine).partition("t", 0) {
+                Ok(new) => assert_eq!(new.log_end_offset(), Offset(0), "cut {cut}"),
+                Err(error) => {
+                    assert!(!is_made && matches!(error, Error::NotFound { .. }), "{error}")
+                }
+            }
         }
     }
 
