@@ -146,7 +146,10 @@ impl ShareCoordinatorShard {
         if api != PersisterApi::Read && given.state_epoch < known.state_epoch {
             return Err(Code::FencedStateEpoch);
         }
+        let is_repeated = entry.snapshot_epoch > 0 && given.state_epoch == known.state_epoch;
         match api {
+            // A reset names its offset. This request was sent again, and must not undo what consumers have done since.
+            PersisterApi::Initialize if is_repeated && given.start < 0 => {}
             PersisterApi::Initialize => {
                 let complete = if given.start < 0 { -1 } else { 0 };
                 *known = ShareState {
@@ -308,6 +311,24 @@ mod tests {
     use crate::{Options, Server};
     use loglane::SettingsChange;
     use std::sync::mpsc::channel;
+
+    #[test]
+    fn an_initialization_that_is_repeated_keeps_the_progress_of_the_group() {
+        let key =
+            SharePartitionKey { group: "g".into(), topic: loglane::Uuid::max(), partition: 0 };
+        let mut shard = ShareCoordinatorShard::default();
+        let mut start_after = |api, state_epoch, start| {
+            shard
+                .change(&key, api, &ShareState { state_epoch, start, ..ShareState::default() }, 0)
+                .unwrap();
+            shard.entries[&key].state.start
+        };
+        assert_eq!(start_after(PersisterApi::Initialize, 3, -1), -1);
+        assert_eq!(start_after(PersisterApi::Write, 3, 7), 7);
+        assert_eq!(start_after(PersisterApi::Initialize, 3, -1), 7);
+        assert_eq!(start_after(PersisterApi::Initialize, 3, 2), 2, "a reset");
+        assert_eq!(start_after(PersisterApi::Initialize, 4, -1), -1, "a new group of this name");
+    }
 
     #[test]
     fn a_pruned_log_has_idle_partitions_too_and_old_epochs_are_refused() {
