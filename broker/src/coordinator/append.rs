@@ -46,6 +46,8 @@ pub(crate) fn coordinator_code(code: Code) -> Code {
         | Code::LeaderNotAvailable
         | Code::NotEnoughReplicas
         | Code::NotEnoughReplicasAfterAppend
+        // Another replica may take a damaged partition over.
+        | Code::CorruptMessage
         | Code::RequestTimedOut => Code::CoordinatorNotAvailable,
         Code::NotLeaderOrFollower | Code::KafkaStorageError => Code::NotCoordinator,
         Code::MessageTooLarge | Code::RecordListTooLarge => Code::UnknownServerError,
