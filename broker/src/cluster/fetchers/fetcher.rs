@@ -447,7 +447,10 @@ fn request<'a>(on: &Replication, fetch: impl Iterator<Item = &'a PartitionFetch>
     let partition = |one: &&PartitionFetch| {
         let PartitionFetchState { replica, epoch, .. } = &one.follower;
         let last_epoch = match one.is_probe {
-            true => replica.log.leader_epoch_at(Offset(one.from.0 - 1)),
+            // A damaged log may have an epoch that never was, which the leader would refuse for good.
+            true => {
+                replica.log.leader_epoch_at(Offset(one.from.0 - 1)).filter(|last| last.0 <= *epoch)
+            }
             false => replica.log.leader_epoch(),
         };
         FetchPartition::default()
