@@ -173,8 +173,10 @@ impl World {
         let (topic, committed) = (log.name().topic(), history.records.len() as i64);
         // A broker that is starting or stopping may have committed records that nobody has checked.
         let Some(records) = read(log, from.min(committed.max(start)), end) else { return Ok(()) };
+        // Retention may delete records in the same step that commits them. Then a replica that can be elected has to have them.
+        let deleted = (start > committed).then(|| self.read_elsewhere(log, committed, start));
         let mut has = BTreeSet::new();
-        for (offset, record) in records {
+        for (offset, record) in deleted.flatten().into_iter().flatten().chain(records) {
             has.insert(offset);
             match history.records.get(offset as usize) {
                 Some(known) if *known == record => {}
@@ -208,6 +210,17 @@ impl World {
             Some(last) if end > committed => self.check_commit(node, log, end, last.leader_epoch),
             _ => Ok(()),
         }
+    }
+
+    fn read_elsewhere(&self, log: &Partition, from: i64, to: i64) -> Option<Vec<(i64, Record)>> {
+        let (topic, index) = (log.name().topic(), log.name().partition() as i32);
+        let state = self.quorum.borrow().partition(topic, index)?.clone();
+        let others = state
+            .isr
+            .iter()
+            .chain(&state.elr)
+            .filter_map(|id| self.log(id.0 as usize, topic, index));
+        others.filter_map(|other| read(&other, from, to)).find(|all| all.len() as i64 == to - from)
     }
 
     fn check_log_start(&self, topic: &str, start: i64, history: &History) -> Result<(), String> {
