@@ -155,6 +155,8 @@ pub(super) fn list_offsets() {
         let earlier = |record: &Record| record.leader_epoch < leader.leader_epoch;
         let committed =
             world.history(PLAIN, 0, |history| history.records.partition_point(earlier) as i64);
+        // A later leader may commit old records that a deposed one lacks.
+        let leads = world.epoch_if_led_by(leader.node, PLAIN, 0) == Some(leader.leader_epoch);
         let partition = ListOffsetsPartition::default()
             .with_current_leader_epoch(leader.leader_epoch)
             .with_timestamp(-1);
@@ -167,7 +169,7 @@ pub(super) fn list_offsets() {
             .call(leader.node, &request, 7)
             .and_then(|mut it| it.topics.pop()?.partitions.pop())
         {
-            Some(listed) if listed.error_code == 0 && listed.offset < committed => {
+            Some(listed) if leads && listed.error_code == 0 && listed.offset < committed => {
                 let (node, end) = (leader.node, listed.offset);
                 return world.violate(format!(
                     "the end offset has gone back from {committed} to {end} at broker {node}"
