@@ -3,13 +3,14 @@
 #![forbid(unsafe_code)]
 
 use super::brokers::{CAPACITY, DIR, Node};
+use super::checker::batches;
 use super::clients::{COMPACTED, UNCLEAN, any_broker};
 use super::network::{BROKERS, NODES};
 use super::producers::produce_some;
 use super::quorum::SESSION_TIMEOUT;
 use super::scheduler::{Key, notify, sleep};
 use super::{World, ms, world};
-use loglane::io::EntryKind;
+use loglane::io::{Disk, EntryKind, OpenMode};
 use loglane_protocol::messages::BrokerId;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -236,8 +237,10 @@ impl World {
             tracing::info!("{} is removed", log.display());
             disk.remove_dir_all(&log).and_then(|()| disk.sync_dir(Path::new(DIR))).unwrap();
         } else {
-            let segment = &segments[self.index(segments.len())];
-            let is_flipped = machine.flip_bit(segment);
+            let from_it = &segments[self.index(segments.len())..];
+            let segment = &from_it[0];
+            let is_flipped =
+                machine.flip_bit(segment, |at| has_moved_in_gap(disk.as_ref(), from_it, at));
             tracing::info!(is_flipped, "a bit of {}", segment.display());
         }
     }
@@ -248,4 +251,23 @@ impl World {
             run();
         });
     }
+}
+
+/// Whether a flip at this position of the first segment has moved a batch to offsets that compaction has freed. No checksum covers a base
+/// offset, so the log is as valid as before, and nobody can find that.
+fn has_moved_in_gap(disk: &dyn Disk, segments: &[PathBuf], at: u64) -> bool {
+    let base = |path: &PathBuf| path.file_stem().unwrap().to_str().unwrap().parse::<i64>().unwrap();
+    let Ok(file) = disk.open(&segments[0], OpenMode::Read) else { return false };
+    let mut bytes = vec![0; file.len().unwrap() as usize];
+    file.read_exact_at(&mut bytes, 0).unwrap();
+    let mut headers = batches(&bytes).map(|(header, _)| header);
+    let (mut position, mut free_from) = (0, base(&segments[0]));
+    while let Some(header) = headers.next() {
+        if (position..position + 8).contains(&at) {
+            let free_to = headers.next().map(|next| next.base_offset).or(segments.get(1).map(base));
+            return header.base_offset >= free_from && Some(header.next_offset()) <= free_to;
+        }
+        (position, free_from) = (position + header.total_bytes() as u64, header.next_offset());
+    }
+    false
 }

@@ -125,9 +125,10 @@ impl Machine {
         self.0.set_capacity(bytes);
     }
 
-    /// Flips one of the durable bits of a file. False if it has none.
-    pub fn flip_bit(&self, path: &Path) -> bool {
-        self.0.flip_random_bit(path).is_some()
+    /// Flips one of the durable bits of a file, and flips it back if `undoes` says so for the position of its byte. True if it stays flipped.
+    pub fn flip_bit(&self, path: &Path, undoes: impl FnOnce(u64) -> bool) -> bool {
+        let bit = self.0.flip_random_bit(path);
+        bit.is_some_and(|bit| !(undoes(bit / 8) && self.0.flip_bit(path, bit)))
     }
 
     /// Adds a durable file, with its directory.
