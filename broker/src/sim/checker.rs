@@ -172,7 +172,15 @@ impl World {
         history.deleted_below = history.deleted_below.max(start);
         let (topic, committed) = (log.name().topic(), history.records.len() as i64);
         // A broker that is starting or stopping may have committed records that nobody has checked.
-        let Some(records) = read(log, from.min(committed.max(start)), end) else { return Ok(()) };
+        let (from, records) = match read(log, from.min(committed.max(start)), end) {
+            Some(records) => (from, Some(records)),
+            // A damaged leader commits records too.
+            None if log.first_damage().is_some() && (start..end).contains(&committed) => {
+                (committed, self.read_elsewhere(log, committed, end))
+            }
+            None => (from, None),
+        };
+        let Some(records) = records else { return Ok(()) };
         // Retention may delete records in the same step that commits them. Then a replica that can be elected has to have them.
         let deleted = (start > committed).then(|| self.read_elsewhere(log, committed, start));
         let mut has = BTreeSet::new();
