@@ -122,7 +122,8 @@ pub(super) fn truncate_to(log: &Partition, to: Offset, why: &str) -> Result<()> 
     let to = to.min(end);
     if to < log.high_watermark() {
         let high_watermark = log.high_watermark().0;
-        tracing::warn!(%partition, from = end.0, to = to.0, high_watermark, "truncating committed records that the leader lacks, as after an unclean election: {why}");
+        let or = if log.config().cleanup_policy.compacts() { " or its compaction" } else { "" };
+        tracing::warn!(%partition, from = end.0, to = to.0, high_watermark, "truncating committed records that the leader lacks, as after an unclean election{or}: {why}");
     } else if to < end {
         tracing::info!(%partition, from = end.0, to = to.0, "truncating the log: {why}");
     }
