@@ -5,7 +5,8 @@
 use super::epochs::DIR;
 use crate::checkpoint::{CLEAN_SHUTDOWN, LEADER_EPOCHS};
 use crate::engine::{Engine, Threads};
-use crate::format::{BatchBuilder, Codec};
+use crate::format::{BatchBuilder, Codec, stamp};
+use crate::io::OpenMode;
 use crate::io::sim::{CrashKind, SimWorld};
 use crate::session::SESSION_FILE;
 use crate::{Config, Durability, EngineOptions, LeaderEpoch, Offset, Partition};
@@ -134,13 +135,15 @@ fn a_crash_in_an_open_on_a_full_disk_costs_no_record_and_the_epoch_only_with_the
 #[test]
 fn a_truncation_removes_a_last_batch_whose_base_offset_has_a_flipped_bit() {
     let (world, engine, partition) = new_member(1);
-    (0..3).for_each(|_| replicate(&partition, 5));
-    let last = partition.stat().bytes / 3 * 2;
+    (0..2).for_each(|_| replicate(&partition, 5));
+    let last = partition.stat().bytes;
     drop(partition);
     engine.close().unwrap();
-    // Offset 2 becomes 65,538.
+    // A third batch has offset 65,538 for 2. It lies past the mark, so recovery cannot tell that from a gap.
     let segment = Path::new(DIR).join("t-0/00000000000000000000.log");
-    assert!(world.flip_bit(segment, (last + 5) * 8));
+    let mut third = world.peek(&segment).unwrap().split_off(last as usize / 2);
+    stamp(&mut third, 65_538, 5);
+    world.disk().open(&segment, OpenMode::ReadWrite).unwrap().write_all_at(&third, last).unwrap();
     let engine = open(&world).unwrap();
     let partition = engine.partition("t", 0).unwrap();
     engine.scrub_for(Duration::MAX).unwrap();
