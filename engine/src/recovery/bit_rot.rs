@@ -89,7 +89,8 @@ mod tests {
         let mut builder = BatchBuilder::new(Codec::None);
         (0..3).for_each(|_| builder.append(1, None, Some(&[1; 30]), &[]).unwrap());
         let mut batch = builder.build().unwrap();
-        stamp(&mut batch, 40, 2);
+        // A lost sector may take the only bit of this offset.
+        stamp(&mut batch, 32, 2);
         batch
     }
 
@@ -98,7 +99,7 @@ mod tests {
         world.make_dir_all("/d");
         let file = world.disk().open(Path::new("/d/f"), OpenMode::CreateNew).unwrap();
         file.write_all_at(bytes, position).unwrap();
-        end_of_flipped_batch(&file, position, position + bytes.len() as u64, 40).unwrap()
+        end_of_flipped_batch(&file, position, position + bytes.len() as u64, 32).unwrap()
     }
 
     #[test]
@@ -107,7 +108,7 @@ mod tests {
         for bit in (0..8 * batch().len()).filter(|bit| !(12..16).contains(&(bit / 8))) {
             let mut bytes = batch();
             bytes[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(examine(&bytes, 0), Some(43), "bit {bit}");
+            assert_eq!(examine(&bytes, 0), Some(35), "bit {bit}");
         }
     }
 
