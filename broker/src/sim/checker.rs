@@ -103,10 +103,15 @@ impl Watched {
 
     /// Checks what has changed since the last call.
     pub(super) fn check(&mut self, world: &World, engine: &Engine) {
+        self.check_listed(world);
         if self.listed_at.is_none_or(|at| at + ms(200) < world.now.get()) {
             self.list(engine);
             self.listed_at = Some(world.now.get());
+            self.check_listed(world);
         }
+    }
+
+    fn check_listed(&mut self, world: &World) {
         for (log, start, checked) in &mut self.logs {
             let now = (log.log_start_offset().0, log.high_watermark().0);
             if now != (*start, *checked) && log.first_damage().is_none() {
@@ -174,8 +179,8 @@ impl World {
         // A broker that is starting or stopping may have committed records that nobody has checked.
         let (from, records) = match read(log, from.min(committed.max(start)), end) {
             Some(records) => (from, Some(records)),
-            // A damaged leader commits records too.
-            None if log.first_damage().is_some() && (start..end).contains(&committed) => {
+            // A leader may be damaged, or delete its replica in the step that commits the records.
+            None if (start..end).contains(&committed) => {
                 (committed, self.read_elsewhere(log, committed, end))
             }
             None => (from, None),
