@@ -388,7 +388,7 @@ impl Log {
 
     /// Completes the active segment's `.txnindex`; the next sync takes it along. At a roll, and before
     /// each sync.
-    pub(super) fn seal_aborted(&mut self) -> Result<()> {
+    pub(crate) fn seal_aborted(&mut self) -> Result<()> {
         if let Some(file) = self.write_aborted()? {
             self.sync.file_written(self.active.segment.base_offset(), file);
             self.producers.aborted_is_unsynced = false;

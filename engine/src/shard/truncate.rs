@@ -48,9 +48,24 @@ impl Shard {
             self.checkpoint(true);
             self.sync_changes();
             if !self.reap() {
+                self.check_syncs_can_start()?;
                 self.wait_for_lane()?;
             }
             self.settle(slot);
+        }
+        Ok(())
+    }
+
+    /// Fails if the journal waits in vain: a log that it needs synced cannot write its transaction index, as on a full disk.
+    fn check_syncs_can_start(&mut self) -> Result<()> {
+        if self.commit.lane.pending() > 0 {
+            return Ok(());
+        }
+        for slot in self.commit.journal.wanted() {
+            let owned = self.logs.get_mut(slot).and_then(Option::as_mut);
+            if let Some(owned) = owned.filter(|owned| owned.log.check_usable().is_ok()) {
+                owned.log.seal_aborted()?;
+            }
         }
         Ok(())
     }
