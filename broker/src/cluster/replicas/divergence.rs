@@ -26,7 +26,9 @@ impl Replica {
     /// Whether a follower whose last record is of this epoch needs [`Replica::diverges_in_gap`]. A member of the ISR has passed it.
     pub(crate) fn may_diverge_in_gap(&self, follower: BrokerId, epoch: i32) -> bool {
         let end = self.log.end_offset_for_epoch(LeaderEpoch(epoch));
-        end.is_some_and(|(_, end)| end < self.log.log_end_offset())
+        // The probe of a damaged replica may name no epoch, and so does a fetch below version 12.
+        epoch >= 0
+            && end.is_some_and(|(_, end)| end < self.log.log_end_offset())
             && self.log.config().cleanup_policy.compacts()
             && !self.is_in_isr(follower)
             && !planted(Bug::GapHidesDivergence)
