@@ -25,6 +25,13 @@ pub(super) struct Record {
     pub(super) value: Option<String>,
 }
 
+impl Record {
+    fn has_flipped_epoch_in(&self, copy: &Record) -> bool {
+        (self.leader_epoch ^ copy.leader_epoch).count_ones() == 1
+            && *self == Record { leader_epoch: self.leader_epoch, ..copy.clone() }
+    }
+}
+
 /// The committed records of a partition.
 #[derive(Default)]
 pub(super) struct History {
@@ -188,11 +195,14 @@ impl World {
         let Some(records) = records else { return Ok(()) };
         // Retention may delete records in the same step that commits them. Then a replica that can be elected has to have them.
         let deleted = (start > committed).then(|| self.read_elsewhere(log, committed, start));
+        let may_have_rotted = self.has_lost_data.get() && node == self.plan.victim;
         let mut has = BTreeSet::new();
         for (offset, record) in deleted.flatten().into_iter().flatten().chain(records) {
             has.insert(offset);
             match history.records.get(offset as usize) {
                 Some(known) if *known == record => {}
+                // No checksum covers the epoch, so the scrubber may have yet to find it. In the end all replicas have to be equal.
+                Some(known) if may_have_rotted && known.has_flipped_epoch_in(&record) => {}
                 Some(known) => {
                     return Err(format!(
                         "offset {offset} has {record:?}, but {known:?} was committed"
