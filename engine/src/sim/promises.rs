@@ -6,7 +6,9 @@ use crate::config::{Config, PartitionConfig};
 use crate::engine::{Engine, Threads};
 use crate::format::{BatchBuilder, Codec};
 use crate::io::sim::{CrashKind, SimWorld};
-use crate::{AppendOptions, Error, Offset, Partition, Pending};
+use crate::{
+    AppendOptions, Error, Offset, Partition, Pending, TransactionMarker, TransactionOutcome,
+};
 
 const DIR: &str = "/data";
 
@@ -197,4 +199,37 @@ fn a_truncation_works_on_a_full_disk_within_reserve_bytes() {
     assert_eq!(partition.log_end_offset(), Offset(end.0 - 3));
     drop(partition);
     engine.abandon();
+}
+
+#[test]
+fn a_truncation_does_not_wait_for_a_journal_that_no_sync_can_free() {
+    let world = world();
+    let mut config = config(&world);
+    config.partition.segment_bytes = 64 << 20;
+    let engine = open(&world, config);
+    let [stuck, other] = engine.create_topic("t", 2).unwrap().try_into().ok().unwrap();
+    other.append(batch(100), AppendOptions::durable()).unwrap();
+    // The transaction index cannot be created, as on a full disk.
+    world.make_dir_all("/data/t-0/00000000000000000000.txnindex");
+    let mut aborted = BatchBuilder::new(Codec::None);
+    aborted.producer(7, 0, 0).transactional(true).append(1, None, Some(b"v"), &[]).unwrap();
+    stuck.append(aborted.build().unwrap(), AppendOptions::durable()).unwrap();
+    let marker = TransactionMarker {
+        producer_id: 7,
+        producer_epoch: 0,
+        coordinator_epoch: 0,
+        outcome: TransactionOutcome::Abort,
+        transaction_version: 1,
+        timestamp: 1,
+    };
+    stuck.append_marker(&marker, AppendOptions::durable()).unwrap();
+    // Each round takes room in the journal.
+    let refused = (0..2_000).find_map(|_| {
+        let end = other.log_end_offset();
+        let _appended = other.start_append(batch(10_000), AppendOptions::durable()).unwrap();
+        other.truncate(end).err()
+    });
+    assert!(refused.is_some_and(|error| error.to_string().contains(".txnindex")));
+    world.disk().remove_dir_all("/data/t-0/00000000000000000000.txnindex".as_ref()).unwrap();
+    assert_eq!(other.truncate(Offset(1)).unwrap(), Offset(1));
 }
