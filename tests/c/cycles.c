@@ -4,6 +4,7 @@
 #endif
 #include <dirent.h>
 #include <loglane.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +17,10 @@
 
 static long resident_bytes(void) {
   long pages = 0, all = 0;
+#ifdef __GLIBC__
+  /* At times malloc keeps a freed block of 1 MiB, which is no leak. */
+  malloc_trim(0);
+#endif
   FILE *file = fopen("/proc/self/statm", "r");
   if (file == NULL || fscanf(file, "%ld %ld", &all, &pages) != 2) exit(3);
   fclose(file);
@@ -102,6 +107,6 @@ int main(int argc, char **argv) {
   int more = descriptors() - fds;
   long grown = resident_bytes() - bytes;
   printf("%d cycles: %d descriptors and %ld KiB more\n", CYCLES - WARM, more, grown / 1024);
-  /* 2 KiB a cycle would be 1.6 MiB; what allocators keep comes and goes by less. */
+  /* 2 KiB a cycle would be 1.6 MiB. */
   return more <= 0 && grown < (1 << 20) ? 0 : 1;
 }
