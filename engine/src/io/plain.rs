@@ -398,6 +398,35 @@ mod tests {
     }
 
     #[test]
+    fn a_cached_read_of_an_evicted_page_would_block() {
+        // In the build's folder, which is on a disk.
+        let dir = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
+        let path = dir.path().join("file");
+        fs::write(&path, [7; 100]).unwrap();
+        let bare = fs::File::open(&path).unwrap();
+        rustix::fs::fdatasync(&bare).unwrap();
+        // Such a read starts a read-ahead, and succeeds if the disk is done before the kernel looks again. So not each one blocks.
+        let ever_blocks = |read: &dyn Fn() -> io::Result<()>| {
+            (0..1000).any(|_| {
+                bare.read_exact_at(&mut [0], 0).unwrap();
+                rustix::fs::fadvise(&bare, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+                read().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+            })
+        };
+        let of_kernel = || {
+            let mut byte = [0];
+            let mut parts = [io::IoSliceMut::new(&mut byte)];
+            Ok(rustix::io::preadv2(&bare, &mut parts, 0, ReadWriteFlags::NOWAIT).map(drop)?)
+        };
+        if !ever_blocks(&of_kernel) {
+            return crate::skip::skipped("this file system keeps its pages in memory, or has none");
+        }
+        let disk = open_disk(dir.path(), BackendChoice::Plain).unwrap();
+        let file = disk.open(&path, OpenMode::Read).unwrap();
+        assert!(ever_blocks(&|| file.read_cached_at(&mut [0], 0)));
+    }
+
+    #[test]
     fn a_file_system_that_refuses_o_direct_takes_durable_writes() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().to_str().unwrap();

@@ -44,16 +44,18 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
+    use crate::engine::Threads;
     use crate::format::{BatchBuilder, Codec};
+    use crate::io::sim::SimWorld;
     use crate::{AppendOptions, Config, Engine, FetchOptions, Offset};
-    use rustix::fs::Advice;
-    use rustix::io::ReadWriteFlags;
 
+    /// The disk is simulated, because Linux reads ahead behind a read that must not wait, and may be done before the next one.
     #[test]
     fn a_fetch_that_must_not_wait_leaves_out_what_the_memory_has_let_go() {
-        // In the build's folder, which is on a disk.
-        let dir = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
-        let engine = Engine::open(Config::new(dir.path())).unwrap();
+        let world = SimWorld::new(1);
+        world.make_dir_all("/data");
+        let config = Config { reserve_bytes: 0, shards: 1, ..Config::new("/data") };
+        let engine = Engine::open_on(config, world.disk(), None, Threads::Caller).unwrap();
         let partition = engine.create_topic("t", 1).unwrap().remove(0);
         for _ in 0..20 {
             let mut batch = BatchBuilder::new(Codec::None);
@@ -65,25 +67,8 @@ mod tests {
         let all = partition.fetch(Offset(0), &options).unwrap();
         let is_quick = || partition.try_fetch(Offset(0), &options).unwrap().is_some();
         assert!(is_quick());
-        let file = all.ranges()[0].fd().unwrap();
-        rustix::fs::fdatasync(file).unwrap();
-        let let_go = |from, length| {
-            rustix::fs::fadvise(file, from, std::num::NonZeroU64::new(length), Advice::DontNeed)
-                .unwrap();
-        };
-        let has = |position| {
-            let mut byte = [0];
-            let mut parts = [std::io::IoSliceMut::new(&mut byte)];
-            rustix::io::preadv2(file, &mut parts, position, ReadWriteFlags::NOWAIT).is_ok()
-        };
-        for from in [0, all.bytes() / 2] {
-            let_go(from, 0);
-            if has(all.bytes() - 1) {
-                return crate::skip::skipped(
-                    "this file system keeps its pages in memory, or has none",
-                );
-            }
-            let_go(from, 0);
+        for from in [0, all.bytes() / 2, all.bytes() - 1] {
+            world.evict("/data/t-0/00000000000000000000.log", from);
             assert!(!is_quick(), "from {from} on");
             all.read_ahead().unwrap();
             assert!(is_quick());

@@ -241,6 +241,11 @@ struct SimFile {
 }
 
 impl SimFile {
+    fn pages(&self, position: u64, length: usize) -> std::ops::Range<(Ino, u64)> {
+        let page = BLOCK_BYTES as u64;
+        (self.ino, position / page)..(self.ino, (position + length as u64).div_ceil(page))
+    }
+
     fn may_write(&self, buf: &[u8], position: u64) -> Sys<()> {
         let blocks = |n: u64| n.is_multiple_of(BLOCK_BYTES as u64);
         match self.mode {
@@ -269,7 +274,17 @@ impl File for SimFile {
         if self.mode == OpenMode::Direct {
             return error(Err(EBADF));
         }
-        error(self.shared.lock().read(self.epoch, self.ino, buf, position))
+        let mut state = self.shared.lock();
+        let pages = self.pages(position, buf.len());
+        state.evicted.retain(|page| !pages.contains(page));
+        error(state.read(self.epoch, self.ino, buf, position))
+    }
+
+    fn read_cached_at(&self, buf: &mut [u8], position: u64) -> io::Result<()> {
+        if self.shared.lock().evicted.range(self.pages(position, buf.len())).next().is_some() {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        self.read_exact_at(buf, position)
     }
 
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize> {

@@ -247,6 +247,17 @@ impl SimWorld {
         self.shared.lock().put(path, bytes.to_vec()).unwrap();
     }
 
+    /// Evicts a file's pages from the page cache, from this position on. Not a call.
+    ///
+    /// # Panics
+    /// If there is no such file.
+    pub(crate) fn evict(&self, path: &str, from: u64) {
+        let mut state = self.shared.lock();
+        let (ino, page) = (state.find(path).unwrap(), super::BLOCK_BYTES as u64);
+        let end = (state.content(ino).unwrap().len() as u64).div_ceil(page);
+        state.evicted.extend((from / page..end).map(|number| (ino, number)));
+    }
+
     /// Turns a bit of a file's durable bytes over, and what reads see of it; false if they are not
     /// that long. Bit 0 is the lowest of the first byte.
     pub(crate) fn flip_bit(&self, path: impl AsRef<Path>, bit: u64) -> bool {

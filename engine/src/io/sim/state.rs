@@ -14,6 +14,7 @@ use crate::sync::Mutex;
 use libc::{
     EEXIST, EINVAL, EIO, EISDIR, ENAMETOOLONG, ENOENT, ENOSPC, ENOTDIR, ENOTEMPTY, EROFS, EXDEV,
 };
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 /// The result of a call, with an errno.
@@ -83,6 +84,8 @@ pub(super) struct State {
     used: u64,
     /// Ends of mapped stretches.
     pub(super) windows: Vec<(Ino, u64)>,
+    /// Pages that are not in the page cache, until they are read.
+    pub(super) evicted: BTreeSet<(Ino, u64)>,
     pub(super) scratch: Scratch,
     pub(super) lanes: Vec<Weak<Mutex<Queue>>>,
 }
@@ -111,6 +114,7 @@ impl State {
             capacity: CAPACITY,
             used: 0,
             windows: Vec::new(),
+            evicted: BTreeSet::new(),
             scratch: Scratch::default(),
             lanes: Vec::new(),
         }
