@@ -18,7 +18,8 @@ const FRAMING: [usize; 5] = [8, 9, 10, 11, 16];
 /// The polynomial of CRC-32C, with its bits reversed (RFC 3720, B.4).
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// The offset behind the bad batch at `position`, if one flipped bit is all that is wrong with it. The batch before it ends at `expected`.
+/// The lowest offset at which the bad batch at `position` can end, if one flipped bit is all that is wrong with it. The batch before it ends
+/// at `expected`.
 pub(super) fn end_of_flipped_batch(
     file: &FileRef,
     position: u64,
@@ -35,7 +36,8 @@ pub(super) fn end_of_flipped_batch(
         let is_lost = all.all(|(byte, at)| *byte == 0 || at / SECTOR_BYTES != sector);
         !is_lost && header.base_offset >= expected
     });
-    Ok(repaired.map(|(_, header)| header.next_offset()))
+    // No checksum covers the base offset of this damaged batch. If it were too high, the replica would pass for the longest one.
+    Ok(repaired.map(|(_, header)| expected + i64::from(header.last_offset_delta) + 1))
 }
 
 /// Finds the byte with the flipped bit, and the header as it was written. The bytes stay as they are.
@@ -109,6 +111,16 @@ mod tests {
             let mut bytes = batch();
             bytes[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(examine(&bytes, 0), Some(35), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn a_second_flipped_bit_in_the_base_offset_does_not_make_the_log_longer() {
+        for byte in 0..7 {
+            let mut bytes = batch();
+            bytes[100] ^= 1;
+            bytes[byte] ^= 16;
+            assert_eq!(examine(&bytes, 0), Some(35), "byte {byte}");
         }
     }
 
