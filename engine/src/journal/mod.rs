@@ -443,6 +443,23 @@ impl Journal {
         full.flat_map(|file| file.needs.keys().copied())
     }
 
+    /// If no frame can be written before the oldest file is freed: the partitions that it waits for, and the offsets to which they must be synced.
+    pub(crate) fn blockers(&self) -> impl Iterator<Item = (usize, i64)> + '_ {
+        let is_out_of_files = self.in_flight.is_empty()
+            && self.availability() == Availability::Busy
+            && self.files.iter().all(|file| file.state != FileState::Free)
+            && !self.has_room();
+        let full = self.files.iter().filter(move |f| is_out_of_files && f.state == FileState::Full);
+        let oldest = full.min_by_key(|file| file.generation);
+        oldest.into_iter().flat_map(|file| file.needs.iter().map(|(owner, up_to)| (*owner, *up_to)))
+    }
+
+    /// Takes no more frames, as after a failed write. Its files stay for the next open. No frame may be open or in flight.
+    pub(crate) fn turn_off(&mut self) {
+        debug_assert!(self.open.is_none() && self.in_flight.is_empty());
+        self.failed = true;
+    }
+
     /// True if [`Journal::recycle`] would free a file.
     pub(crate) fn can_recycle(&self, synced: impl Fn(usize) -> Option<i64>) -> bool {
         let full = self.files.iter().filter(|file| file.state == FileState::Full);

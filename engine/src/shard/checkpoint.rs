@@ -152,6 +152,7 @@ impl Shard {
         if let Err(error) = self.commit.free_files(synced, || Ok(())) {
             tracing::error!(%error, "cannot recycle the journal's files");
         }
+        self.turn_off_pinned_journal();
         self.states.due |= self.commit.due().remove(&STATE_OWNER);
         let now = self.clock.monotonic();
         let over_half = self.checkpoints.are_near();
@@ -171,6 +172,21 @@ impl Shard {
             }
         }
         self.start_due_syncs()
+    }
+
+    /// A failed log is never synced, so the journal has to keep its entries for the next open. When the journal needs their file again, the
+    /// other logs go on without it.
+    fn turn_off_pinned_journal(&mut self) {
+        let failed = self.commit.journal.blockers().find_map(|(slot, up_to)| {
+            let log = &self.logs.get(slot)?.as_ref()?.log.shared;
+            (log.has_failed.load(Ordering::Acquire) && log.offsets.synced() < up_to).then_some(log)
+        });
+        if let Some(log) = failed {
+            let why =
+                format!("it is full, and has to keep records of the failed partition {}", log.name);
+            self.commit.journal.turn_off();
+            self.on_journal_lost(&std::io::Error::other(why));
+        }
     }
 
     fn start_due_syncs(&mut self) -> bool {

@@ -201,7 +201,7 @@ impl Shard {
     }
 
     /// After the journal has failed, durable appends sync their segments, which does not depend on the journal.
-    fn on_journal_lost(&mut self, error: &std::io::Error) {
+    pub(super) fn on_journal_lost(&mut self, error: &std::io::Error) {
         tracing::error!(%error, "the journal failed; durable appends sync their segments from now on");
         self.events.note(EventKind::JournalFailed, error);
         self.on_journal_lost_for_changes();

@@ -56,14 +56,15 @@ impl Shard {
         Ok(())
     }
 
-    /// Fails if the journal waits in vain: a log that it needs synced cannot write its transaction index, as on a full disk.
+    /// Fails if the journal waits in vain: a log that it needs synced is suspended, or cannot write its transaction index, as on a full disk.
     fn check_syncs_can_start(&mut self) -> Result<()> {
         if self.commit.lane.pending() > 0 {
             return Ok(());
         }
-        for slot in self.commit.journal.wanted() {
+        for (slot, up_to) in self.commit.journal.blockers() {
             let owned = self.logs.get_mut(slot).and_then(Option::as_mut);
-            if let Some(owned) = owned.filter(|owned| owned.log.check_usable().is_ok()) {
+            if let Some(owned) = owned.filter(|owned| owned.log.shared.offsets.synced() < up_to) {
+                owned.log.check_usable()?;
                 owned.log.seal_aborted()?;
             }
         }

@@ -233,3 +233,35 @@ fn a_truncation_does_not_wait_for_a_journal_that_no_sync_can_free() {
     world.disk().remove_dir_all("/data/t-0/00000000000000000000.txnindex".as_ref()).unwrap();
     assert_eq!(other.truncate(Offset(1)).unwrap(), Offset(1));
 }
+
+#[test]
+fn a_failed_partition_with_entries_in_the_journal_holds_up_no_other() {
+    let world = world();
+    let engine = open(&world, config(&world));
+    let [failed, other] = engine.create_topic("t", 2).unwrap().try_into().ok().unwrap();
+    failed.append(batch(100), AppendOptions::durable()).unwrap();
+    // The next segment can neither be created nor removed.
+    let obstacle = "/data/t-0/00000000000000000001.log";
+    world.make_dir_all(obstacle);
+    failed.roll().unwrap_err();
+    let refused = failed.append(batch(100), AppendOptions::durable()).unwrap_err();
+    assert!(matches!(refused, Error::PartitionFailed { .. }), "{refused}");
+    // These are five times as many bytes as the journal takes.
+    for number in 0..2_000 {
+        let answer = other.start_append(batch(10_000), AppendOptions::durable()).unwrap();
+        let is_answered = (0..1_000).any(|_| {
+            engine.turn();
+            answer.is_ready()
+        });
+        assert!(is_answered, "append {number} waits for the journal");
+        answer.wait().unwrap();
+    }
+    assert_eq!(other.truncate(Offset(1_500)).unwrap(), Offset(1_500));
+    world.disk().remove_dir_all(obstacle.as_ref()).unwrap();
+    drop((failed, other));
+    cut_the_power(&world, engine);
+    let engine = open(&world, config(&world));
+    let ends = [0, 1].map(|number| engine.partition("t", number).unwrap().log_end_offset());
+    assert_eq!(ends, [Offset(1), Offset(1_500)]);
+    engine.abandon();
+}
