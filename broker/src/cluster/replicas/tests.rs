@@ -8,7 +8,9 @@ use super::purgatory::Callback;
 use super::*;
 use crate::cluster::Dir;
 use loglane::format::{BatchBuilder, Codec, stamp};
-use loglane::{AppendOptions, Config, Durability, HighWatermark, LeaderEpoch, Offset};
+use loglane::{
+    AppendOptions, Config, Durability, HighWatermark, LeaderEpoch, Offset, SettingsChange,
+};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use loglane_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, TopicName};
@@ -249,4 +251,24 @@ fn a_parked_log_is_opened_for_a_request_and_keeps_an_epoch_without_records() {
     assert_eq!((told.recv(), is_open(0)), (Ok(true), Ok(true)));
     // This follower has led in epoch 4, and has appended nothing.
     assert_eq!(replica.diverges(1, 4), Ok(Some((3, 1))));
+}
+
+#[test]
+fn a_follower_with_records_in_a_gap_of_compaction_diverges_unless_it_names_no_epoch() {
+    let cluster = cluster();
+    let replica = &cluster.replica;
+    replica
+        .log
+        .configure(&SettingsChange::new().set("cleanup_policy", "compact").unwrap())
+        .unwrap();
+    assert!(replica.follow(2));
+    for (offset, epoch) in [(0, 1), (5, 2)] {
+        let batch = crate::cluster::tests::numbered(offset, epoch, 1);
+        replica.log.append_as_follower(batch, Durability::Written).unwrap();
+    }
+    replica.lead(assignment(3, 1, &[ME])).unwrap();
+    assert_eq!(replica.diverges(3, 1), Ok(None), "epoch 1 seems to end at 5");
+    assert!(replica.may_diverge_in_gap(OTHER, 1) && !replica.may_diverge_in_gap(OTHER, -1));
+    assert_eq!(replica.diverges_in_gap(3, 1).unwrap(), Some((1, 1)));
+    assert_eq!(replica.diverges_in_gap(1, 1).unwrap(), None);
 }
