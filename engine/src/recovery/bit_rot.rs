@@ -11,7 +11,7 @@ use crate::io::FileRef;
 use std::io;
 
 /// A larger batch is not examined.
-const BATCH_BYTES_MAX: u64 = 16 << 20;
+pub(super) const BATCH_BYTES_MAX: u64 = 16 << 20;
 const SECTOR_BYTES: u64 = 512;
 /// The bytes of the length and of the magic, which the CRC does not cover.
 const FRAMING: [usize; 5] = [8, 9, 10, 11, 16];
@@ -65,7 +65,7 @@ fn repair(bytes: &mut [u8], expected: i64) -> Option<(usize, BatchHeader)> {
 
 /// The byte and the bit whose flip changes the CRC of a batch by `difference`. A CRC is linear, so that depends only on the distance of
 /// the bit from the end.
-fn bit_of(difference: u32, total_bytes: usize) -> Option<(usize, u8)> {
+pub(super) fn bit_of(difference: u32, total_bytes: usize) -> Option<(usize, u8)> {
     if difference.count_ones() == 1 {
         // It is a bit of the stored CRC, in bytes 17 to 20.
         return Some((

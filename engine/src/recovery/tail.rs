@@ -10,6 +10,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::bit_rot::{BATCH_BYTES_MAX, bit_of};
 use crate::format::{Batch, BatchFault};
 use crate::io::FileRef;
 use crate::segment::Headers;
@@ -167,7 +168,7 @@ fn old_checksum_holds(headers: &mut Headers<'_>, at: u64, first: &Prelude) -> io
     Ok(stored.map(u32::from_be_bytes) == Some(crc.sum()))
 }
 
-/// True for a batch of format 2 whose magic alone has changed.
+/// True for a batch of format 2 whose magic has changed. The last one of a file may have one more flipped bit.
 fn is_batch_with_bad_magic(
     headers: &mut Headers<'_>,
     at: u64,
@@ -181,7 +182,12 @@ fn is_batch_with_bad_magic(
     if let Some(magic) = bytes.get_mut(16) {
         *magic = 2;
     }
-    Ok(Batch::check(&bytes).is_ok())
+    Ok(match Batch::check(&bytes) {
+        Err(BatchFault::Crc { expected, found }) if at + total as u64 == headers.end() => {
+            total as u64 <= BATCH_BYTES_MAX && bit_of(expected ^ found, total).is_some()
+        }
+        checked => checked.is_ok(),
+    })
 }
 
 #[cfg(test)]
@@ -240,6 +246,8 @@ mod tests {
         magic[16] = 3;
         assert_eq!(met(&magic, 0), TailKind::Torn, "its checksum says that it is of format 2");
         magic[30] ^= 1;
+        assert_eq!(met(&magic, 0), TailKind::Torn, "one more bit is flipped");
+        magic[31] ^= 1;
         assert!(matches!(met(&magic, 0), TailKind::OtherFormat(_)), "a later format");
         assert_eq!(met(&[0; 100], 5), TailKind::Torn);
         for foreign in [&b"{\"a\": 1}\n{\"a\": 2}\n"[..], &[0x1f, 0x8b, 8, 0, 1, 2, 3, 4, 5, 6]] {
