@@ -51,7 +51,7 @@ impl Log {
             && !self.active.index.is_full_after(INDEX_ENTRIES, config.index_bytes_max);
         let first = self.active.first_timestamp.filter(|first| *first >= 0);
         let (Some(first), Some(leader_epoch)) = (first, self.epochs.latest()) else { return };
-        if has_room && !self.epochs_write_failed && self.shared.space.admits(BYTES.into()) {
+        if has_room && !self.epochs_due && self.shared.space.admits(BYTES.into()) {
             let timestamp_max = first.saturating_add(self.roll_after_ms());
             let asks = config.asked(|| 0) != ValidationRules::default();
             let built_bytes_max = if asks { 0 } else { config.batch_bytes_max };

@@ -125,7 +125,7 @@ pub(crate) struct Log {
     epochs_in_doubt: bool,
     /// The last write of their file failed, so it may name an epoch that the next batch does not have. No batch is written before
     /// the file is.
-    epochs_write_failed: bool,
+    epochs_due: bool,
     /// The file of epochs has some that end below the log start, or begin there.
     epochs_behind: bool,
     /// What a close that is under way has done.
@@ -196,7 +196,7 @@ impl Log {
             active,
             epochs,
             epochs_in_doubt: false,
-            epochs_write_failed: false,
+            epochs_due: false,
             epochs_behind: false,
             closing: close::Closing::default(),
             producers,
@@ -451,10 +451,10 @@ impl Log {
 
     fn store_epochs(&mut self) -> Result<()> {
         let (disk, dir) = (self.disk.as_ref(), &self.shared.dir);
-        (self.epochs_in_doubt, self.epochs_write_failed) = (true, true);
+        (self.epochs_in_doubt, self.epochs_due) = (true, true);
         self.lookahead = None;
         crate::checkpoint::write_epochs(disk, dir, self.epochs.entries())?;
-        (self.epochs_in_doubt, self.epochs_write_failed) = (false, false);
+        (self.epochs_in_doubt, self.epochs_due) = (false, false);
         self.epochs_behind = false;
         self.shared.epochs.store(Arc::new(self.epochs.clone()));
         Ok(())

@@ -460,7 +460,7 @@ impl Log {
     /// that of its first batch, so a thousand new logs do not wait for two thousand syncs.
     pub(super) fn assign_epoch(&mut self, epoch: i32, start: i64) -> Result<()> {
         if self.epochs.latest() == Some(epoch) {
-            return if self.epochs_write_failed { self.store_epochs() } else { Ok(()) };
+            return if self.epochs_due { self.store_epochs() } else { Ok(()) };
         }
         let before = self.epochs.clone();
         let is_first = before.entries().is_empty()
