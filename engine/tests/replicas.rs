@@ -10,8 +10,8 @@ mod support;
 
 use loglane::format::stamp;
 use loglane::{
-    AppendOptions, Durability, Engine, EngineOptions, Error, FetchOptions, Isolation, Offset,
-    Partition, SettingsChange, Uuid,
+    AppendOptions, Durability, Engine, EngineOptions, Error, FetchOptions, Isolation, LeaderEpoch,
+    Offset, Partition, SettingsChange, Uuid,
 };
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -221,6 +221,27 @@ fn past_the_recovery_point_a_flipped_bit_costs_the_epoch_and_a_torn_write_does_n
             damage.map(|it| (it.offset.0, it.next_offset.0)),
             (!is_torn).then_some((END, END + 2))
         );
+    }
+}
+
+/// Otherwise recovery would read it from that batch, where a flipped bit cannot be found.
+#[test]
+fn the_first_epoch_of_a_replica_is_in_its_checkpoint_before_the_first_batch() {
+    for leads in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = open(dir.path());
+        let log = engine.create_replica("t", Uuid::from_u128(7), 0, &SettingsChange::new());
+        let (log, mut first) = (log.unwrap(), batch(0, 2, 1000));
+        let stored = || fs::read_to_string(dir.path().join("t-0/leader-epoch-checkpoint"));
+        if leads {
+            log.begin_epoch(LeaderEpoch(7)).unwrap();
+            assert!(!stored().is_ok_and(|text| text.contains('7')), "an empty log needs no sync");
+            log.append(first, AppendOptions::durable()).unwrap();
+        } else {
+            stamp(&mut first, 0, 7);
+            log.append_as_follower(first, Durability::Durable).unwrap();
+        }
+        assert_eq!(stored().unwrap(), "0\n1\n7 0\n");
     }
 }
 

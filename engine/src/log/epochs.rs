@@ -3,10 +3,10 @@
 //! Invariant: epochs and start offsets both rise strictly from entry to entry.
 //!
 //! An epoch is written to its checkpoint file before its first batch, as in Kafka: an entry past the log end
-//! is cut at the next open, and a missing one could not be made up. The first epoch of a log stands in its
-//! first batch instead, and comes to the file at a close or with the second epoch. Entries below a new log
-//! start stay in the file until it is written for another reason, because every open cuts them, ours and
-//! Kafka's.
+//! is cut at the next open, and a missing one could not be made up. Except in a replica, the first epoch of a log
+//! stands in its first batch instead, and comes to the file at a close or with the second epoch. Entries below
+//! a new log start stay in the file until it is written for another reason, because every open cuts them, ours
+//! and Kafka's.
 
 #![forbid(unsafe_code)]
 

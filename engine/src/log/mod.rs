@@ -123,8 +123,8 @@ pub(crate) struct Log {
     /// The leader epoch checkpoint may differ from the cache: a write of it failed, or it lacks the first epoch, which recovery finds in
     /// the first batch.
     epochs_in_doubt: bool,
-    /// The last write of their file failed, so it may name an epoch that the next batch does not have. No batch is written before
-    /// the file is.
+    /// No batch is written before their file is. Its last write failed, so it may name an epoch that the next batch does not have, or it
+    /// lacks the first epoch of a replica.
     epochs_due: bool,
     /// The file of epochs has some that end below the log start, or begin there.
     epochs_behind: bool,

@@ -452,12 +452,14 @@ impl Log {
             let partition = self.shared.name.to_string();
             return Err(Error::InvalidBatch { partition, position, fault });
         }
-        self.assign_epoch(header.leader_epoch.max(0), header.base_offset)
+        self.assign_epoch(header.leader_epoch.max(0), header.base_offset)?;
+        if self.epochs_due { self.store_epochs() } else { Ok(()) }
     }
 
     /// Notes a new epoch before its first batch is written, as Kafka does: an entry past the log
     /// end is cut at the next open, a missing one could not be made up. The first of a log can: it is
-    /// that of its first batch, so a thousand new logs do not wait for two thousand syncs.
+    /// that of its first batch, so a thousand new logs do not wait for two thousand syncs. A replica only waits
+    /// for that batch: no checksum covers its epoch, and with a wrong one the replica could neither lead nor follow.
     pub(super) fn assign_epoch(&mut self, epoch: i32, start: i64) -> Result<()> {
         if self.epochs.latest() == Some(epoch) {
             return if self.epochs_due { self.store_epochs() } else { Ok(()) };
@@ -469,7 +471,7 @@ impl Log {
             && self.shared.segments.load().iter().all(|segment| segment.tail().bytes == 0);
         let is_new = self.epochs.assign(epoch, start);
         if is_new && is_first {
-            self.epochs_in_doubt = true;
+            (self.epochs_in_doubt, self.epochs_due) = (true, self.shared.is_replica);
             self.shared.epochs.store(Arc::new(self.epochs.clone()));
         } else if is_new && let Err(error) = self.store_epochs() {
             self.epochs = before;
