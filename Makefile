@@ -105,9 +105,8 @@ sim-cluster: ## LIVES simulated lives of three real brokers under faults, and pl
 
 REQUESTS ?= 10000
 requests: ## send a single broker and a member of a cluster REQUESTS random requests of each API and version (APIS=0,3: of these; SEED=n: others)
-	$(CARGO) build --profile quick --quiet -p loglane-cli
-	REQUESTS=$(REQUESTS) PROGRAM=$(abspath $(BUILT))/quick/loglane \
-		$(CARGO) test -p loglane-tests --test requests -- --nocapture --test-threads 1 any_request
+	$(CARGO) build --release --quiet -p loglane-cli -p loglane-tests --bin loglane --test requests
+	REQUESTS=$(REQUESTS) $(CARGO) test --release -p loglane-cli -p loglane-tests --test requests -- --nocapture --test-threads 1 any_request
 
 CUTS_EXT4 ?= 10000
 CUTS_XFS ?= 1000
