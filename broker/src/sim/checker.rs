@@ -75,20 +75,22 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Vec<(i64, Record)>> {
     Some(all)
 }
 
-/// The records of a log within a range. `None` if it cannot be read, as after damage or a power cut.
-fn read(log: &Partition, mut from: i64, to: i64) -> Option<Vec<(i64, Record)>> {
+/// The records of a log within a range, or why it cannot be read, as after damage or a power cut.
+fn read(log: &Partition, mut from: i64, to: i64) -> Result<Vec<(i64, Record)>, String> {
     let options =
         FetchOptions { max_bytes: 1 << 20, isolation: Isolation::LogEnd, verify: Verify::Headers };
     let (mut all, first) = (Vec::new(), from);
     while from < to {
-        let bytes = log.fetch(Offset(from), &options).ok()?.to_vec().ok()?;
-        all.extend(decode(&bytes)?.into_iter().filter(|(offset, _)| (first..to).contains(offset)));
+        let bytes = log.fetch(Offset(from), &options).and_then(|lease| lease.to_vec());
+        let bytes = bytes.map_err(|error| format!("offset {from} cannot be read: {error}"))?;
+        let records = decode(&bytes).ok_or_else(|| format!("a bad batch follows offset {from}"))?;
+        all.extend(records.into_iter().filter(|(offset, _)| (first..to).contains(offset)));
         match batches(&bytes).last().map(|(header, _)| header.next_offset()) {
             Some(next) if next != from => from = next,
             _ => break,
         }
     }
-    Some(all)
+    Ok(all)
 }
 
 fn is_compacted(topic: &str) -> bool {
@@ -184,7 +186,7 @@ impl World {
         history.deleted_below = history.deleted_below.max(start);
         let (topic, committed) = (log.name().topic(), history.records.len() as i64);
         // A broker that is starting or stopping may have committed records that nobody has checked.
-        let (from, records) = match read(log, from.min(committed.max(start)), end) {
+        let (from, records) = match read(log, from.min(committed.max(start)), end).ok() {
             Some(records) => (from, Some(records)),
             // A leader may be damaged, or delete its replica in the step that commits the records.
             None if (start..end).contains(&committed) => {
@@ -243,7 +245,9 @@ impl World {
             .iter()
             .chain(&state.elr)
             .filter_map(|id| self.log(id.0 as usize, topic, index));
-        others.filter_map(|other| read(&other, from, to)).find(|all| all.len() as i64 == to - from)
+        others
+            .filter_map(|other| read(&other, from, to).ok())
+            .find(|all| all.len() as i64 == to - from)
     }
 
     fn check_log_start(&self, topic: &str, start: i64, history: &History) -> Result<(), String> {
@@ -347,7 +351,7 @@ impl World {
                 let wrong = |what| format!("{} on broker {node}: {what}", state.name());
                 let log = self.log(node as usize, &state.topic, state.index).unwrap();
                 let records = read(&log, log.log_start_offset().0, log.log_end_offset().0);
-                for (offset, record) in records.ok_or_else(|| wrong("it cannot be read".into()))? {
+                for (offset, record) in records.map_err(wrong)? {
                     if let Some(other) =
                         of_others.insert(offset, record.clone()).filter(|it| *it != record)
                     {
