@@ -246,6 +246,26 @@ fn the_first_epoch_of_a_replica_is_in_its_checkpoint_before_the_first_batch() {
 }
 
 #[test]
+fn lost_records_that_a_truncation_or_a_reset_has_removed_are_not_missed_again() {
+    for resets in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        stopped(dir.path());
+        change(segments(dir.path()).last().unwrap(), |bytes| bytes.truncate(batch_bytes()));
+        let engine = open(dir.path());
+        let log = engine.partition("t", 0).unwrap();
+        assert!(log.first_damage().is_some());
+        if resets { log.reset(Offset(0)) } else { log.truncate(Offset(4)) }.unwrap();
+        copy(&log);
+        log.roll().unwrap();
+        engine.close().unwrap();
+        let engine = open(dir.path());
+        let log = engine.partition("t", 0).unwrap();
+        assert_eq!(log.first_damage(), None);
+        assert_eq!(read_dense(&log, 0, 1 << 20), END);
+    }
+}
+
+#[test]
 fn segments_behind_the_damage_are_kept_until_the_caller_deletes_them() {
     let dir = tempfile::tempdir().unwrap();
     stopped(dir.path());

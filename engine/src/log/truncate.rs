@@ -18,7 +18,7 @@ use super::{CutKind, CutPoint, Log, LogShared};
 use crate::error::{Error, Result};
 use crate::events::EventKind;
 use crate::format::BatchHeader;
-use crate::io::{FileRef, OpenMode};
+use crate::io::{EntryKind, FileRef, OpenMode};
 use crate::journal::Ahead;
 use crate::kv::Store;
 use crate::offset::Offset;
@@ -48,6 +48,25 @@ impl LogShared {
             self.space.events.note_of(&self.name, EventKind::GroupsLowered, text);
         }
         Ok(())
+    }
+
+    /// Removes the files that tell of lost records from `offset` on. They would hide new records when the log has grown past them.
+    pub(crate) fn forget_losses_from(&self, offset: i64) -> Result<()> {
+        let (disk, dir) = (self.open_files.disk(), &self.dir);
+        let entries = disk.list(dir).map_err(|e| Error::io("list", dir, e))?;
+        for entry in entries.iter().filter(|entry| entry.kind == EntryKind::File) {
+            let indexes = [names::INDEX, names::TIME_INDEX, names::TXN_INDEX];
+            let index = indexes.iter().find_map(|suffix| names::base_offset(&entry.name, suffix));
+            let orphan = index.filter(|at| disk.stat(&names::path(dir, *at, names::LOG)).is_err());
+            if orphan
+                .or(names::base_offset(&entry.name, names::LOST))
+                .is_some_and(|at| at >= offset)
+            {
+                let path = dir.join(&entry.name);
+                disk.remove_file(&path).map_err(|e| Error::io("remove", path, e))?;
+            }
+        }
+        disk.sync_dir(dir).map_err(|e| Error::io("sync", dir, e))
     }
 }
 
@@ -214,10 +233,15 @@ impl Log {
             intent::clear(self.disk.as_ref(), &self.shared.dir)?;
         }
         self.shared.is_being_cut.store(true, Ordering::SeqCst);
+        let from = if cut.kind == CutKind::Reset { 0 } else { cut.offset };
+        let removes_loss = (self.shared.segments.load().iter().rev())
+            .take_while(|segment| segment.tail().end_offset >= from)
+            .any(|segment| segment.ends_in_damage());
         match cut.kind {
-            CutKind::Reset => self.begin_anew(cut.offset),
-            CutKind::Journalled | CutKind::Synced => self.cut_files(cut),
+            CutKind::Reset => self.begin_anew(cut.offset)?,
+            CutKind::Journalled | CutKind::Synced => self.cut_files(cut)?,
         }
+        if removes_loss { self.shared.forget_losses_from(from) } else { Ok(()) }
     }
 
     /// True if the checkpoint files must be written before [`Log::end_cut`].

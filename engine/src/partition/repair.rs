@@ -7,11 +7,11 @@ use crate::checkpoint::PARTITION_METADATA;
 use crate::error::{Error, Result};
 use crate::folders;
 use crate::format::BatchFault;
-use crate::io::{Disk, EntryKind, OpenMode};
+use crate::io::{Disk, OpenMode};
 use crate::log::LogShared;
 use crate::offset::Offset;
 use crate::recovery::is_other_format;
-use crate::segment::{DamagedRange, Segment, names};
+use crate::segment::{DamagedRange, Segment};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -69,7 +69,8 @@ impl Partition {
             kept.iter().for_each(|folder| drop(disk.remove_dir_all(folder)));
         }
         let log_end = cut?;
-        remove_traces(disk, &log.dir, base)?;
+        // The truncation may have had nothing to remove.
+        log.forget_losses_from(base)?;
         let mut kept = kept.into_iter();
         Ok(kept.next().map(|damaged| DamageTruncation { log_end, damaged, intact: kept.next() }))
     }
@@ -114,19 +115,4 @@ fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> std::io::Result<()> {
     let (from, to) = (disk.open(from, OpenMode::Read)?, disk.open(to, OpenMode::CreateNew)?);
     to.copy_from(from.as_ref(), from.len()?)?;
     to.sync_data()
-}
-
-/// Removes the files that tell of missing segments from `base` on. They would be true again when the log has grown past them.
-fn remove_traces(disk: &dyn Disk, dir: &Path, base: i64) -> Result<()> {
-    let entries = disk.list(dir).map_err(|e| Error::io("list", dir, e))?;
-    for entry in entries.iter().filter(|entry| entry.kind == EntryKind::File) {
-        let indexes = [names::INDEX, names::TIME_INDEX, names::TXN_INDEX];
-        let index = indexes.iter().find_map(|suffix| names::base_offset(&entry.name, suffix));
-        let orphan = index.filter(|at| disk.stat(&names::path(dir, *at, names::LOG)).is_err());
-        if orphan.or(names::base_offset(&entry.name, names::LOST)).is_some_and(|at| at >= base) {
-            let path = dir.join(&entry.name);
-            disk.remove_file(&path).map_err(|e| Error::io("remove", path, e))?;
-        }
-    }
-    disk.sync_dir(dir).map_err(|e| Error::io("sync", dir, e))
 }
