@@ -28,15 +28,20 @@ mod sender;
 use client::{Client, batch, produce, produced, text};
 use fields::{INTERNAL, TOPICS};
 use loglane::Uuid;
+use loglane_protocol::ResponseError;
 use loglane_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
 use loglane_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use loglane_protocol::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
+use loglane_protocol::messages::delete_share_group_state_request::{
+    DeleteStateData, PartitionData,
+};
 use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use loglane_protocol::messages::{
     AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterUserScramCredentialsRequest, ApiKey,
-    ApiVersionsRequest, FeatureLevelRecord, FetchRequest, TopicName, TransactionalId,
+    ApiVersionsRequest, DeleteShareGroupStateRequest, FeatureLevelRecord, FetchRequest, TopicName,
+    TransactionalId,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use scripted::Controller;
@@ -167,6 +172,24 @@ fn eight_times_as_many_elements_take_about_eight_times_as_long() {
             AddPartitionsToTxnRequest::default().with_transactions(transactions.collect());
         assert_eq!(client.call(&request, 4).results_by_transaction.len(), count);
     });
+    broker.stop();
+}
+
+/// A request of 100 KB could take 600 MB otherwise.
+#[test]
+fn a_long_group_id_is_not_copied_for_any_number_of_share_partitions() {
+    let Some(program) = program() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(&program, dir.path());
+    let mut client = Client::connect(broker.address);
+    for (count, is_refused) in [(512, false), (513, true)] {
+        let partitions = (0..count).map(|index| PartitionData::default().with_partition(index));
+        let request = DeleteShareGroupStateRequest::default()
+            .with_group_id(text(&"g".repeat(0x7fff)))
+            .with_topics(vec![DeleteStateData::default().with_partitions(partitions.collect())]);
+        let code = client.call(&request, 0).results[0].partitions[0].error_code;
+        assert_eq!(code == ResponseError::InvalidRequest.code(), is_refused, "{count}: {code}");
+    }
     broker.stop();
 }
 

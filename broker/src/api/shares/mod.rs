@@ -31,15 +31,20 @@ use std::sync::Arc;
 
 /// The longest id of a group or a member that fits into the key of a record.
 const ID_BYTES_MAX: usize = i16::MAX as usize;
+/// The record of each partition has the group's id in its key. This bounds those copies for one request to the share coordinator.
+const KEYS_BYTES_MAX: usize = 16 << 20;
 
 /// A request of another broker to the share coordinator.
 pub(super) fn persist<C: PersisterCall>(broker: &Arc<Broker>, from: Request<C>) {
     let allowed = from.access.cluster(Operation::ClusterAction);
+    let entries = from.body.entries();
+    let id_bytes_max = KEYS_BYTES_MAX / entries.len().max(1);
     let done = move |all: Vec<_>| from.answer.send(&C::response(&all));
-    for ((key, given), slot) in gather(from.body.entries(), done) {
+    for ((key, given), slot) in gather(entries, done) {
         let named = key.clone();
         let then = move |result| slot.set((named, result));
-        match allowed.and(is_id(&key.group).then_some(()).ok_or(Code::InvalidRequest)) {
+        let is_valid = key.group.len() <= id_bytes_max && is_id(&key.group);
+        match allowed.and(is_valid.then_some(()).ok_or(Code::InvalidRequest)) {
             Ok(()) => broker.shares.persister.here(key, C::API, given, Box::new(then)),
             Err(code) => then(Err(code)),
         }
