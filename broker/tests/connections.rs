@@ -199,9 +199,10 @@ fn answers_that_nobody_reads_fill_no_memory_and_others_are_served() {
     until("those who do not read are given up", || {
         let append = produce("large", batch(&["a"]));
         assert_eq!(produced(&client.call(&append, 9)).0, 0);
+        // They are closed only while a request waits for their memory. If all stop at once, none of their own does.
+        assert_eq!(client.call(&MetadataRequest::default(), 12).brokers.len(), 1);
         metric(&server, "loglane_connections") < 10
     });
-    assert_eq!(client.call(&MetadataRequest::default(), 12).brokers.len(), 1);
     server.stop().unwrap();
 }
 
