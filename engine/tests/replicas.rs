@@ -199,15 +199,16 @@ fn after_a_kill_a_log_is_restored_from_the_journal_or_known_to_be_damaged() {
 
 #[test]
 fn past_the_recovery_point_a_flipped_bit_costs_the_epoch_and_a_torn_write_does_not() {
-    for is_torn in [false, true] {
-        let dir = tempfile::tempdir().unwrap();
+    // With byte 16 the batch would pass for one of a later message format.
+    for flipped in [&[1000][..], &[16, 1000], &[]] {
+        let (dir, is_torn) = (tempfile::tempdir().unwrap(), flipped.is_empty());
         killed(dir.path());
         // As if the last batch had been synced in its segment, of which neither the journal nor a checkpoint knows.
         let mut last = batch(END, 2, 1000);
         stamp(&mut last, END, 5);
-        match is_torn {
-            true => last[1000..].fill(0),
-            false => last[1000] ^= 8,
+        flipped.iter().for_each(|at| last[*at] ^= 1);
+        if is_torn {
+            last[1000..].fill(0);
         }
         change(segments(dir.path()).last().unwrap(), |bytes| {
             let batches = bytes.iter().rposition(|byte| *byte != 0).unwrap() / batch_bytes() + 1;
@@ -216,11 +217,13 @@ fn past_the_recovery_point_a_flipped_bit_costs_the_epoch_and_a_torn_write_does_n
         });
         let engine = open(dir.path());
         assert_eq!(engine.previous_broker_epoch().unwrap(), is_torn.then_some(EPOCH));
-        let damage = engine.partition("t", 0).unwrap().first_damage();
+        let log = engine.partition("t", 0).unwrap();
         assert_eq!(
-            damage.map(|it| (it.offset.0, it.next_offset.0)),
+            log.first_damage().map(|it| (it.offset.0, it.next_offset.0)),
             (!is_torn).then_some((END, END + 2))
         );
+        assert_eq!(log.truncate_at_damage().unwrap().is_none(), is_torn);
+        log.append(batch(0, 2, 1000), AppendOptions::durable()).unwrap();
     }
 }
 

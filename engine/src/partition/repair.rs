@@ -82,7 +82,12 @@ fn first_damage(log: &LogShared) -> Option<(Arc<Segment>, DamagedRange)> {
         let is_old_format = |damage: &DamagedRange| {
             matches!(damage.fault, BatchFault::Magic(_))
                 && segment.file(&log.open_files).is_ok_and(|file| {
-                    is_other_format(&file, damage.position, segment.tail().bytes.into())
+                    is_other_format(
+                        &file,
+                        damage.position,
+                        segment.tail().bytes.into(),
+                        log.is_replica,
+                    )
                 })
         };
         let all = segment.damaged().iter().cloned().chain(segment.found_damaged());

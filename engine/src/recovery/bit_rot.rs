@@ -18,8 +18,8 @@ const FRAMING: [usize; 5] = [8, 9, 10, 11, 16];
 /// The polynomial of CRC-32C, with its bits reversed (RFC 3720, B.4).
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// The lowest offset at which the bad batch at `position` can end, if one flipped bit is all that is wrong with it. The batch before it ends
-/// at `expected`.
+/// The lowest offset at which the bad batch at `position` can end, if one flipped bit is all that is wrong with it, beside its magic. The
+/// batch before it ends at `expected`.
 pub(super) fn end_of_flipped_batch(
     file: &FileRef,
     position: u64,
@@ -29,7 +29,12 @@ pub(super) fn end_of_flipped_batch(
     let length = usize::try_from((end - position).min(BATCH_BYTES_MAX)).unwrap_or_default();
     let mut bytes = vec![0; length];
     file.read_exact_at(&mut bytes, position)?;
-    let repaired = repair(&mut bytes, expected).filter(|(at, header)| {
+    let repaired = repair(&mut bytes, expected).or_else(|| {
+        // A magic of 0 may be a lost sector's.
+        *bytes.get_mut(16).filter(|magic| **magic > 2)? = 2;
+        repair(&mut bytes, expected)
+    });
+    let repaired = repaired.filter(|(at, header)| {
         // A lost sector may have had a single bit of the batch that was not zero.
         let sector = (position + *at as u64) / SECTOR_BYTES;
         let mut all = bytes.iter().take(header.total_bytes()).zip(position..);

@@ -61,9 +61,10 @@ pub(super) fn classify(
     position: u64,
     end: u64,
     next_offset: i64,
+    is_replica: bool,
 ) -> io::Result<TailKind> {
     let mut headers = Headers::new(file, end);
-    if let Some(stretch) = other_format(&mut headers, position, next_offset)? {
+    if let Some(stretch) = other_format(&mut headers, position, next_offset, is_replica)? {
         return Ok(TailKind::OtherFormat(stretch));
     }
     let length = usize::try_from(end - position).unwrap_or(usize::MAX).min(8);
@@ -79,8 +80,8 @@ pub(super) fn classify(
 }
 
 /// True if whole records of another message format begin at `position`.
-pub(crate) fn is_other_format(file: &FileRef, position: u64, end: u64) -> bool {
-    matches!(other_format(&mut Headers::new(file, end), position, 0), Ok(Some(_)))
+pub(crate) fn is_other_format(file: &FileRef, position: u64, end: u64, is_replica: bool) -> bool {
+    matches!(other_format(&mut Headers::new(file, end), position, 0, is_replica), Ok(Some(_)))
 }
 
 /// True if a byte of `[position, end)` is not zero.
@@ -132,11 +133,12 @@ fn other_format(
     headers: &mut Headers<'_>,
     position: u64,
     next_offset: i64,
+    is_replica: bool,
 ) -> io::Result<Option<LegacyRange>> {
     let Some(first) = prelude(headers, position)? else { return Ok(None) };
     let is_other = match first.magic {
         0 | 1 => old_checksum_holds(headers, position, &first)?,
-        3..=MAGIC_MAX => !is_batch_with_bad_magic(headers, position, &first)?,
+        3..=MAGIC_MAX => !is_batch_with_bad_magic(headers, position, &first, is_replica)?,
         _ => false,
     };
     if !is_other {
@@ -168,11 +170,13 @@ fn old_checksum_holds(headers: &mut Headers<'_>, at: u64, first: &Prelude) -> io
     Ok(stored.map(u32::from_be_bytes) == Some(crc.sum()))
 }
 
-/// True for a batch of format 2 whose magic has changed. The last one of a file may have one more flipped bit.
+/// True for a batch of format 2 whose magic has changed. The last one of a replica's segment may have one more flipped bit: it is kept
+/// as damage and copied again, where another log would cut it.
 fn is_batch_with_bad_magic(
     headers: &mut Headers<'_>,
     at: u64,
     first: &Prelude,
+    is_replica: bool,
 ) -> io::Result<bool> {
     if first.size > CHECKED_BYTES_MAX {
         return Ok(false);
@@ -183,7 +187,9 @@ fn is_batch_with_bad_magic(
         *magic = 2;
     }
     Ok(match Batch::check(&bytes) {
-        Err(BatchFault::Crc { expected, found }) if at + total as u64 == headers.end() => {
+        Err(BatchFault::Crc { expected, found })
+            if is_replica && at + total as u64 == headers.end() =>
+        {
             total as u64 <= BATCH_BYTES_MAX && bit_of(expected ^ found, total).is_some()
         }
         checked => checked.is_ok(),
@@ -215,12 +221,16 @@ mod tests {
     }
 
     fn met(bytes: &[u8], next_offset: i64) -> TailKind {
+        met_in(bytes, next_offset, false)
+    }
+
+    fn met_in(bytes: &[u8], next_offset: i64, is_replica: bool) -> TailKind {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x");
         std::fs::write(&path, bytes).unwrap();
         let disk = crate::io::open(dir.path(), BackendChoice::Plain).unwrap();
         let file = disk.open(&path, OpenMode::Read).unwrap();
-        classify(&file, 0, bytes.len() as u64, next_offset).unwrap()
+        classify(&file, 0, bytes.len() as u64, next_offset, is_replica).unwrap()
     }
 
     #[test]
@@ -246,9 +256,10 @@ mod tests {
         magic[16] = 3;
         assert_eq!(met(&magic, 0), TailKind::Torn, "its checksum says that it is of format 2");
         magic[30] ^= 1;
-        assert_eq!(met(&magic, 0), TailKind::Torn, "one more bit is flipped");
-        magic[31] ^= 1;
         assert!(matches!(met(&magic, 0), TailKind::OtherFormat(_)), "a later format");
+        assert_eq!(met_in(&magic, 0, true), TailKind::Torn, "one more bit is flipped");
+        magic[31] ^= 1;
+        assert!(matches!(met_in(&magic, 0, true), TailKind::OtherFormat(_)));
         assert_eq!(met(&[0; 100], 5), TailKind::Torn);
         for foreign in [&b"{\"a\": 1}\n{\"a\": 2}\n"[..], &[0x1f, 0x8b, 8, 0, 1, 2, 3, 4, 5, 6]] {
             assert_eq!(met(foreign, 5), TailKind::Foreign);

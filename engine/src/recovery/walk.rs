@@ -179,7 +179,9 @@ impl Walk<'_> {
                     .map_err(read)?;
                 end.into_iter().for_each(|end| self.opening.damaged_to.set(end));
             }
-            let met = tail::classify(&self.file, found.position, bytes, before).map_err(read)?;
+            let met =
+                tail::classify(&self.file, found.position, bytes, before, self.finds_bit_rot())
+                    .map_err(read)?;
             if let TailKind::OtherFormat(stretch) = met {
                 scanner = Scanner::new(
                     Arc::clone(&self.file),
