@@ -27,6 +27,7 @@ use crate::segment::{
     Headers, IndexWriter, OFFSET_ENTRY, Scanned, Scanner, Segment, SegmentIndex, TIME_ENTRY, Tail,
     names,
 };
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -50,14 +51,19 @@ impl LogShared {
         Ok(())
     }
 
-    /// Removes the files that tell of lost records from `offset` on. They would hide new records when the log has grown past them.
+    /// Removes the `.lost` files from `offset` on, and the indexes there whose segment is missing. Recovery reads both as lost records, so
+    /// they would hide new records when the log has grown past them.
     pub(crate) fn forget_losses_from(&self, offset: i64) -> Result<()> {
         let (disk, dir) = (self.open_files.disk(), &self.dir);
         let entries = disk.list(dir).map_err(|e| Error::io("list", dir, e))?;
+        let segments: BTreeSet<_> = entries
+            .iter()
+            .filter_map(|entry| names::base_offset(&entry.name, names::LOG))
+            .collect();
         for entry in entries.iter().filter(|entry| entry.kind == EntryKind::File) {
             let indexes = [names::INDEX, names::TIME_INDEX, names::TXN_INDEX];
             let index = indexes.iter().find_map(|suffix| names::base_offset(&entry.name, suffix));
-            let orphan = index.filter(|at| disk.stat(&names::path(dir, *at, names::LOG)).is_err());
+            let orphan = index.filter(|at| !segments.contains(at));
             if orphan
                 .or(names::base_offset(&entry.name, names::LOST))
                 .is_some_and(|at| at >= offset)
