@@ -456,10 +456,9 @@ impl Log {
         if self.epochs_due { self.store_epochs() } else { Ok(()) }
     }
 
-    /// Notes a new epoch before its first batch is written, as Kafka does: an entry past the log
-    /// end is cut at the next open, a missing one could not be made up. The first of a log can: it is
-    /// that of its first batch, so a thousand new logs do not wait for two thousand syncs. A replica only waits
-    /// for that batch: no checksum covers its epoch, and with a wrong one the replica could neither lead nor follow.
+    /// Notes a new epoch before its first batch is written, as Kafka does: an entry past the log end is cut at the next open, but a missing
+    /// one could not be made up. The first epoch of a log can be read from its first batch, so a thousand new logs do not wait for two
+    /// thousand syncs. No checksum covers it there, so a replica writes it with `assign_epoch_of`, just before that batch.
     pub(super) fn assign_epoch(&mut self, epoch: i32, start: i64) -> Result<()> {
         if self.epochs.latest() == Some(epoch) {
             return if self.epochs_due { self.store_epochs() } else { Ok(()) };
