@@ -227,8 +227,7 @@ impl Journal {
         if self.open.is_some() {
             return Availability::Ready;
         }
-        let has_file = self.has_room() || self.files.iter().any(|f| f.state == FileState::Free);
-        match (has_file, self.buffers.is_empty()) {
+        match (self.has_file(), self.buffers.is_empty()) {
             (true, false) => Availability::Ready,
             _ => Availability::Busy,
         }
@@ -306,6 +305,10 @@ impl Journal {
             let bytes = self.files.get(file).map_or(0, |f| f.bytes);
             position + self.buffer_bytes as u64 <= bytes
         })
+    }
+
+    fn has_file(&self) -> bool {
+        self.has_room() || self.files.iter().any(|f| f.state == FileState::Free)
     }
 
     /// Switches to a free file. The previous one counts as full from then on.
@@ -447,10 +450,8 @@ impl Journal {
     pub(crate) fn blockers(&self) -> impl Iterator<Item = (usize, i64)> + '_ {
         let is_out_of_files = self.in_flight.is_empty()
             && self.availability() == Availability::Busy
-            && self.files.iter().all(|file| file.state != FileState::Free)
-            && !self.has_room();
-        let full = self.files.iter().filter(move |f| is_out_of_files && f.state == FileState::Full);
-        let oldest = full.min_by_key(|file| file.generation);
+            && !self.has_file();
+        let oldest = self.oldest_full().filter(|_| is_out_of_files);
         oldest.into_iter().flat_map(|file| file.needs.iter().map(|(owner, up_to)| (*owner, *up_to)))
     }
 
@@ -460,10 +461,13 @@ impl Journal {
         self.failed = true;
     }
 
+    fn oldest_full(&self) -> Option<&JournalFile> {
+        self.files.iter().filter(|f| f.state == FileState::Full).min_by_key(|f| f.generation)
+    }
+
     /// True if [`Journal::recycle`] would free a file.
     pub(crate) fn can_recycle(&self, synced: impl Fn(usize) -> Option<i64>) -> bool {
-        let full = self.files.iter().filter(|file| file.state == FileState::Full);
-        full.min_by_key(|file| file.generation).is_some_and(|file| {
+        self.oldest_full().is_some_and(|file| {
             let open = |(owner, up_to): (&usize, &i64)| synced(*owner).is_some_and(|s| s < *up_to);
             !file.needs.iter().any(open)
         })
