@@ -232,8 +232,9 @@ impl ShardContext<'_> {
         {
             return done(Err(Code::UnknownTopicOrPartition));
         }
-        if api == PersisterApi::Summary {
-            // A group must not learn of a state that may still be rolled back.
+        let is_absent = api == PersisterApi::Delete && !self.state.entries.contains_key(key);
+        if api == PersisterApi::Summary || is_absent {
+            // A group must not learn of a state, or of a deletion, that may still be rolled back.
             let outcome = outcome(self.state);
             return self.after_all(move |_, stored| done(stored.map(|()| outcome)));
         }
@@ -354,6 +355,9 @@ mod tests {
                     .ask(key, api, given, move |outcome| sender.send(outcome).unwrap());
                 answer.recv().unwrap().map(|outcome| outcome.start)
             };
+        ask(&server, "unknown", PersisterApi::Delete, (0, 0), 0).unwrap();
+        let end = server.broker().engine.partition(SHARE_GROUPS, 0).unwrap().log_end_offset();
+        assert_eq!(end.0, 0, "a share-partition without state needs no tombstone");
         ask(&server, "idle", PersisterApi::Initialize, (1, 0), 7).unwrap();
         ask(&server, "busy", PersisterApi::Initialize, (2, 0), 0).unwrap();
         ask(&server, "busy", PersisterApi::Read, (0, 3), 0).unwrap();
