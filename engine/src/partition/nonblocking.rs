@@ -63,15 +63,19 @@ mod tests {
             partition.append(batch.build().unwrap(), AppendOptions::durable()).unwrap();
         }
         partition.roll().unwrap();
-        let options = FetchOptions::default();
-        let all = partition.fetch(Offset(0), &options).unwrap();
-        let is_quick = || partition.try_fetch(Offset(0), &options).unwrap().is_some();
-        assert!(is_quick());
-        for from in [0, all.bytes() / 2, all.bytes() - 1] {
-            world.evict("/data/t-0/00000000000000000000.log", from);
-            assert!(!is_quick(), "from {from} on");
+        // A fetch of the whole segment reads no header near its end.
+        let whole = FetchOptions { max_bytes: 4 << 20, ..FetchOptions::default() };
+        for options in [FetchOptions::default(), whole] {
+            let all = partition.fetch(Offset(0), &options).unwrap();
+            let is_quick = || partition.try_fetch(Offset(0), &options).unwrap().is_some();
             all.read_ahead().unwrap();
             assert!(is_quick());
+            for from in [0, all.bytes() / 2, all.bytes() - 1] {
+                world.evict("/data/t-0/00000000000000000000.log", from);
+                assert!(!is_quick(), "from {from} on");
+                all.read_ahead().unwrap();
+                assert!(is_quick());
+            }
         }
         engine.close().unwrap();
     }
