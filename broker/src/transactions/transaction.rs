@@ -220,15 +220,22 @@ impl Transaction {
 
     /// Whether this producer may work in the transaction, or begin one.
     pub(super) fn check(&self, producer: Producer) -> Result<(), Code> {
-        if producer.id != self.producer_id {
+        if self.is_early(producer) {
+            Err(Code::ConcurrentTransactions)
+        } else if producer.id != self.producer_id {
             Err(Code::InvalidProducerIdMapping)
         } else if producer.epoch != self.epoch {
             Err(Code::ProducerFenced)
-        } else if self.is_prepared() {
-            Err(Code::ConcurrentTransactions)
         } else {
             Ok(())
         }
+    }
+
+    /// True if this is the producer of the next transaction, and markers are still being written. Kafka's coordinator answers EndTxn before
+    /// it writes them, so a coordinator that takes over from it gets such requests.
+    fn is_early(&self, producer: Producer) -> bool {
+        let has_next_id = self.next_producer_id != NO_ID && producer.id == self.next_producer_id;
+        self.is_prepared() && (producer == self.producer() || has_next_id)
     }
 
     /// Whether a partition is part of the open transaction.
@@ -313,6 +320,9 @@ impl Transaction {
             && self.epoch == 0;
         let has_new_epoch = i32::from(self.epoch) == i32::from(producer.epoch) + 1;
         let is_current = producer.epoch == self.epoch;
+        if self.is_early(producer) {
+            return Err(Code::ConcurrentTransactions);
+        }
         if producer.id != self.producer_id && !has_new_id {
             return Err(Code::InvalidProducerIdMapping);
         }
@@ -401,6 +411,21 @@ mod tests {
             assert_eq!(other, Err(Code::InvalidTxnState), "it was committed");
             assert_eq!(transaction.check(producer), Err(Code::ProducerFenced));
             assert!(!transaction.has("a", 3));
+        }
+    }
+
+    #[test]
+    fn a_producer_that_has_its_next_epoch_before_the_markers_are_written_has_to_wait() {
+        let nexts = [(3, Producer { id: 5, epoch: 4 }), (EXHAUSTED, Producer { id: 77, epoch: 0 })];
+        for (epoch, next) in nexts {
+            let mut transaction = Transaction { epoch, ..started() };
+            transaction.add(&some(), 2, 10);
+            transaction.end(transaction.producer(), true, 2, new_id, 11).unwrap();
+            let early = transaction.end(next, false, 2, new_id, 12);
+            assert_eq!(early, Err(Code::ConcurrentTransactions));
+            assert_eq!(transaction.check(next), Err(Code::ConcurrentTransactions));
+            transaction.complete(13);
+            assert_eq!(transaction.end(next, false, 2, new_id, 14), Ok(Ended::Prepared));
         }
     }
 
