@@ -20,6 +20,8 @@ use std::time::Duration;
 
 /// A request waits this long for a controller that answers, as with Kafka.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// A larger request is refused, since its envelope is a copy that `queued.max.request.bytes` does not count.
+const REQUEST_BYTES_MAX: usize = 16 << 20;
 /// Kafka's type of a principal that is a user.
 const USER: StrBytes = StrBytes::from_static_str("User");
 
@@ -83,6 +85,14 @@ impl Forwarder {
     }
 
     fn send(&self, request: Bytes, client: &Principal, host: &str, callback: Callback) {
+        if request.len() > REQUEST_BYTES_MAX {
+            tracing::warn!(
+                client = host,
+                bytes = request.len(),
+                "not forwarding a request of more than 16 MiB to the controller"
+            );
+            return callback(Err(Code::InvalidRequest));
+        }
         let envelope = EnvelopeRequest::default()
             .with_request_data(request)
             .with_request_principal(Some(principal(client)))
