@@ -140,6 +140,9 @@ fn a_hundred_rounds_of_fill_retain_and_resume_lose_nothing_and_need_no_restart()
             resume(&partition, &format!("round {round}"));
         }
         assert!(partition.log_end_offset() > end, "round {round}");
+        // The log start moves before the files are unlinked, and the next round needs their space.
+        assert!(engine.apply_retention().failed.is_empty(), "round {round}");
+        resume(&partition, &format!("round {round}"));
         let bytes = partition.stat().bytes;
         assert!(bytes >= LIMIT, "round {round}: {bytes} bytes are left of {LIMIT}");
         check(&partition);
