@@ -5,8 +5,8 @@
 
 use super::options::Secret;
 use super::subject::{is_version_1, public_key};
-use super::verifier::{Verifier, version_1};
-use super::{ClientCertificate, SecurityOptions, outgoing};
+use super::verifier::{self, version_1};
+use super::{ClientCertificate, SecurityOptions};
 use crate::Error;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{self, PemObject};
@@ -24,11 +24,7 @@ const DER: u8 = 0x30;
 /// What connections of a listener are encrypted with.
 pub(super) fn config(options: &SecurityOptions) -> Result<Arc<ServerConfig>, Error> {
     let more = &options.by_name;
-    let mut provider = provider();
-    if !more.cipher_suites.is_empty() {
-        provider.cipher_suites.clone_from(&more.cipher_suites);
-    }
-    let provider = Arc::new(provider);
+    let provider = provider_with(&more.cipher_suites);
     let own = own(options, &provider)?;
     let versions = if more.versions.is_empty() { DEFAULT_VERSIONS } else { &more.versions };
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
@@ -49,7 +45,7 @@ pub(super) fn config(options: &SecurityOptions) -> Result<Arc<ServerConfig>, Err
                            ssl.truststore.location names it";
                 Error::Tls(why.into())
             })?;
-            let verifier = Verifier::make(trusted.certificates(CLIENTS)?, asked, provider);
+            let verifier = verifier::of_clients(trusted.certificates(CLIENTS)?, asked, provider);
             builder.with_client_cert_verifier(verifier.map_err(|why| {
                 Error::Tls(format!("the certificates in {} cannot be used: {why}", trusted.name))
             })?)
@@ -73,11 +69,7 @@ pub(super) fn config_of_client(
     checks_names: bool,
 ) -> Result<Arc<ClientConfig>, Error> {
     let more = &options.by_name;
-    let mut provider = provider();
-    if !more.cipher_suites.is_empty() {
-        provider.cipher_suites.clone_from(&more.cipher_suites);
-    }
-    let provider = Arc::new(provider);
+    let provider = provider_with(&more.cipher_suites);
     let setting = "ssl.truststore.certificates";
     let trusted = Source::find(options.tls_client_ca.as_deref(), &more.client_ca, setting)?;
     let trusted = trusted.ok_or_else(|| {
@@ -88,7 +80,7 @@ pub(super) fn config_of_client(
         Error::Tls(format!("the certificates in {} cannot be used: {why}", trusted.name))
     };
     let certificates = trusted.certificates(CLIENTS)?;
-    let verifier = outgoing::Verifier::make(certificates, checks_names, Arc::clone(&provider));
+    let verifier = verifier::of_nodes(certificates, checks_names, Arc::clone(&provider));
     let verifier = verifier.map_err(|why| unusable(&why))?;
     let versions = if more.versions.is_empty() { DEFAULT_VERSIONS } else { &more.versions };
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider));
@@ -107,6 +99,13 @@ pub(super) fn config_of_client(
 #[expect(deprecated, reason = "it has no post-quantum keys, and clients agree on others then")]
 pub(super) fn provider() -> CryptoProvider {
     ring::default_provider()
+}
+
+/// With these cipher suites, or with all if none is named.
+fn provider_with(cipher_suites: &[SupportedCipherSuite]) -> Arc<CryptoProvider> {
+    let all = provider();
+    let cipher_suites = if cipher_suites.is_empty() { &all.cipher_suites } else { cipher_suites };
+    Arc::new(CryptoProvider { cipher_suites: cipher_suites.to_vec(), ..all })
 }
 
 /// Those with Java's names, such as `TLS_AES_256_GCM_SHA384`. Others are left out: what remains is no weaker than what was asked for.
