@@ -9,7 +9,7 @@ pub(crate) use crate::reader::Reader;
 #[cfg(any(test, feature = "samples"))]
 pub(crate) use crate::samples::{Choose, Sampler};
 pub(crate) use crate::values::{Element, Gist, Mark, Structure, Value};
-pub(crate) use crate::writer::Writer;
+pub(crate) use crate::writer::{Shared, Writer};
 pub(crate) use bytes::{Buf, Bytes, BytesMut};
 pub(crate) use uuid::Uuid;
 
@@ -53,6 +53,11 @@ pub trait Message: Clone + Debug + Default + PartialEq + Send + Sync + 'static {
 
     /// Writes the message behind the bytes.
     fn encode(&self, bytes: &mut BytesMut, version: i16) -> Result<(), Error>;
+
+    /// Does the same as [`Message::encode`], but copies no large byte field. It returns those, each with the position in `bytes` where it belongs.
+    fn encode_sharing(&self, bytes: &mut BytesMut, version: i16) -> Result<Shared, Error> {
+        self.encode(bytes, version).map(|()| Shared::new())
+    }
 
     /// The version of the header that stands before a request or a response.
     fn header_version(version: i16) -> i16;
@@ -174,6 +179,19 @@ pub(crate) fn encode(
     flexible: i16,
 ) -> Result<(), Error> {
     value.write(&mut Writer::new(bytes, version, version >= flexible))
+}
+
+/// Writes a message without its large byte fields, and returns those.
+pub(crate) fn encode_sharing(
+    value: &dyn Value,
+    bytes: &mut BytesMut,
+    version: i16,
+    flexible: i16,
+) -> Result<Shared, Error> {
+    let mut to = Writer::new(bytes, version, version >= flexible);
+    to.shared = Some(Shared::new());
+    value.write(&mut to)?;
+    Ok(to.shared.unwrap_or_default())
 }
 
 /// Reads what every record of the metadata log begins with: a 1, the record's type and its version. The message is left.
@@ -321,6 +339,12 @@ macro_rules! message {
 
             fn encode(&self, bytes: &mut BytesMut, version: i16) -> Result<(), Error> {
                 encode(self, bytes, Self::VERSIONS.known(version)?, Self::FLEXIBLE)
+            }
+
+            // So it is compiled only for the messages that need it.
+            #[inline]
+            fn encode_sharing(&self, bytes: &mut BytesMut, version: i16) -> Result<Shared, Error> {
+                encode_sharing(self, bytes, Self::VERSIONS.known(version)?, Self::FLEXIBLE)
             }
 
             fn header_version(version: i16) -> i16 {

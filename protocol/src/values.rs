@@ -238,7 +238,7 @@ impl Nullable for Bytes {
     }
 
     fn write_nullable(value: Option<&Bytes>, to: &mut Writer<'_>) -> Result<(), Error> {
-        to.bytes(value.map(|bytes| &**bytes))
+        to.bytes(value)
     }
 }
 

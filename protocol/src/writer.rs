@@ -6,7 +6,13 @@ use crate::error::{Error, Fault};
 use crate::gaps::Gaps;
 use crate::table::Field;
 use crate::values::{List, Value};
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
+
+/// A smaller field is copied, which costs less than a write of its own.
+const SHARED_BYTES_MIN: usize = 64 << 10;
+
+/// Byte fields that were not copied, each with the position where it belongs.
+pub(crate) type Shared = Vec<(usize, Bytes)>;
 
 pub(crate) struct Writer<'a> {
     bytes: &'a mut BytesMut,
@@ -17,11 +23,14 @@ pub(crate) struct Writer<'a> {
     pub(crate) is_tagged: bool,
     /// Supplies all fields of bytes, if it is there.
     pub(crate) gaps: Option<&'a mut dyn Gaps>,
+    /// Takes the large fields of bytes, if it is there.
+    pub(crate) shared: Option<Shared>,
 }
 
 impl<'a> Writer<'a> {
     pub(crate) fn new(bytes: &'a mut BytesMut, version: i16, is_flexible: bool) -> Writer<'a> {
-        Writer { bytes, version, is_flexible, may_be_null: false, is_tagged: false, gaps: None }
+        let (gaps, shared) = (None, None);
+        Writer { bytes, version, is_flexible, may_be_null: false, is_tagged: false, gaps, shared }
     }
 
     /// Writes the fields of a structure that this version has. Without one of the others a peer would understand something
@@ -58,7 +67,10 @@ impl<'a> Writer<'a> {
     /// Writes a field with its length before it, which is known only when the field is written.
     fn measured(&mut self, field: &Field, value: &dyn Value) -> Result<(), Error> {
         let start = self.bytes.len();
+        // All of the field has to be here, since it is measured and moved.
+        let shared = self.shared.take();
         self.field(field, value)?;
+        self.shared = shared;
         let end = self.bytes.len();
         self.varint(end - start)?;
         let length = self.bytes.len() - end;
@@ -102,12 +114,15 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    pub(crate) fn bytes(&mut self, value: Option<&[u8]>) -> Result<(), Error> {
+    pub(crate) fn bytes(&mut self, value: Option<&Bytes>) -> Result<(), Error> {
         let length = self.gaps.as_mut().map(|gaps| gaps.next_length());
-        self.length(length.or(value.map(<[u8]>::len)))?;
-        match &mut self.gaps {
-            Some(gaps) => gaps.fill(self.bytes),
-            None => self.put(value.unwrap_or_default()),
+        self.length(length.or(value.map(Bytes::len)))?;
+        match (&mut self.gaps, &mut self.shared, value) {
+            (Some(gaps), ..) => gaps.fill(self.bytes),
+            (_, Some(shared), Some(value)) if value.len() >= SHARED_BYTES_MIN => {
+                shared.push((self.bytes.len(), value.clone()));
+            }
+            _ => self.put(value.map_or(&[], |value| value)),
         }
         Ok(())
     }
@@ -131,5 +146,31 @@ impl<'a> Writer<'a> {
     /// Whether peers take a null for the field at hand.
     pub(crate) fn may_be_null(&self) -> bool {
         self.may_be_null
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Message;
+    use crate::messages::EnvelopeRequest;
+
+    #[test]
+    fn a_message_with_its_shared_fields_put_in_is_the_whole_message() {
+        let field = |byte, length| Bytes::from(vec![byte; length]);
+        let message = EnvelopeRequest::default()
+            .with_request_data(field(1, SHARED_BYTES_MIN))
+            .with_request_principal(Some(field(2, SHARED_BYTES_MIN - 1)))
+            .with_client_host_address(field(3, 1 << 20));
+        let (mut whole, mut around) = (BytesMut::from("head"), BytesMut::from("head"));
+        message.encode(&mut whole, 0).unwrap();
+        let shared = message.encode_sharing(&mut around, 0).unwrap();
+        let places: Vec<_> = shared.iter().map(|(_, field)| field.as_ptr()).collect();
+        assert_eq!(places, [message.request_data.as_ptr(), message.client_host_address.as_ptr()]);
+        let mut joined = around.to_vec();
+        for (at, field) in shared.into_iter().rev() {
+            joined.splice(at..at, field);
+        }
+        assert!(joined == whole);
     }
 }
