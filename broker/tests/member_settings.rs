@@ -65,16 +65,13 @@ fn only_the_resources_that_pass_the_check_reach_the_controller() {
 }
 
 #[test]
-fn a_request_of_more_than_16_mib_is_not_forwarded() {
+fn a_large_request_reaches_the_controller_whole() {
     let (dir, controller) = (tempfile::tempdir().unwrap(), Controller::start());
-    // A request that reaches the controller gets UNKNOWN_SERVER_ERROR.
-    controller.state().refuses_envelopes = true;
+    controller.state().add_topic("t", Uuid::from_u128(201));
     let server = Server::start(controller.options(dir.path())).unwrap();
     let (mut client, value) = (Client::new(&server), "x".repeat(16 << 10));
-    for (count, code) in [(1025, Code::InvalidRequest), (1000, Code::UnknownServerError)] {
-        let names: Vec<String> = (0..count).map(|number| number.to_string()).collect();
-        let changes: Vec<_> = names.iter().map(|name| (&**name, Some(&*value))).collect();
-        assert_eq!(client.alter(TOPIC, "t", &changes), code.code(), "{count} values");
-    }
+    let names: Vec<String> = (0..1100).map(|number| number.to_string()).collect();
+    let changes: Vec<_> = names.iter().map(|name| (&**name, Some(&*value))).collect();
+    assert_eq!(client.alter(TOPIC, "t", &changes), 0);
     server.stop().unwrap();
 }

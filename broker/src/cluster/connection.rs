@@ -160,12 +160,20 @@ impl Connection {
         let version = self.api_versions.version_of::<R>()?;
         self.next = self.next.wrapping_add(1);
         let mut bytes = BytesMut::zeroed(4);
-        bytes.unsplit(encode_request(request, version, self.next)?);
-        let size = u32::try_from(bytes.len() - 4).map_err(io::Error::other)?;
+        put_header::<R>(&mut bytes, version, self.next)?;
+        // A forwarded request is sent from its own memory, which `queued.max.request.bytes` counts.
+        let shared = request.encode_sharing(&mut bytes, version).map_err(malformed)?;
+        let size = shared.iter().fold(bytes.len() - 4, |size, (_, field)| size + field.len());
         if let Some(head) = bytes.first_chunk_mut() {
-            *head = size.to_be_bytes();
+            *head = u32::try_from(size).map_err(io::Error::other)?.to_be_bytes();
         }
-        self.stream.send(&bytes, &self.cancellation.after(timeout.max(CONNECT_TIMEOUT)))?;
+        let (interrupt, length) =
+            (self.cancellation.after(timeout.max(CONNECT_TIMEOUT)), bytes.len());
+        for (at, field) in shared {
+            self.stream.send(&bytes.split_to(at + bytes.len() - length), &interrupt)?;
+            self.stream.send(&field, &interrupt)?;
+        }
+        self.stream.send(&bytes, &interrupt)?;
         let interrupt = self.cancellation.after(timeout);
         let mut size = [0; 4];
         size.copy_from_slice(&receive(&mut self.stream, 4, &interrupt)?);
@@ -232,21 +240,18 @@ pub(super) fn api_name<R: Request>() -> String {
     ApiKey::try_from(R::KEY).map_or_else(|_| format!("API {}", R::KEY), |key| format!("{key:?}"))
 }
 
-/// A request with its header.
-pub(super) fn encode_request<R: Request>(
-    request: &R,
+/// Writes the header of a request.
+pub(super) fn put_header<R: Request>(
+    bytes: &mut BytesMut,
     version: i16,
     id: i32,
-) -> io::Result<BytesMut> {
-    let mut bytes = BytesMut::new();
+) -> io::Result<()> {
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
         .with_request_api_version(version)
         .with_correlation_id(id)
         .with_client_id(Some(NAME));
-    header.encode(&mut bytes, R::header_version(version)).map_err(malformed)?;
-    request.encode(&mut bytes, version).map_err(malformed)?;
-    Ok(bytes)
+    header.encode(bytes, R::header_version(version)).map_err(malformed)
 }
 
 /// The number of the request that a response is for, and the response.

@@ -2,13 +2,12 @@
 
 #![forbid(unsafe_code)]
 
-use super::connection::{api_name, encode_request, read};
+use super::connection::{api_name, put_header, read};
 use super::controllers::{ControllerChannel, Controllers, FromController};
 use super::sender::{SendThread, Unbatched};
 use crate::net::Responder;
 use crate::runtime::{self, JoinHandle};
 use crate::security::Principal;
-
 use crate::threads::Threads;
 use bytes::{BufMut, Bytes, BytesMut};
 use loglane_protocol::messages::{DefaultPrincipalData, EnvelopeRequest};
@@ -20,8 +19,6 @@ use std::time::Duration;
 
 /// A request waits this long for a controller that answers, as with Kafka.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// A larger request is refused, since its envelope is a copy that `queued.max.request.bytes` does not count.
-const REQUEST_BYTES_MAX: usize = 16 << 20;
 /// Kafka's type of a principal that is a user.
 const USER: StrBytes = StrBytes::from_static_str("User");
 
@@ -68,31 +65,23 @@ impl Forwarder {
         host: &str,
         callback: impl FnOnce(Result<R::Response, Code>) + Send + 'static,
     ) {
-        let bytes = match encode_request(request, version, 0) {
-            Ok(bytes) => bytes.freeze(),
-            Err(error) => {
-                tracing::error!(%error, api = R::KEY, version, "cannot encode a request");
-                return callback(Err(Code::UnknownServerError));
-            }
-        };
+        let mut bytes = BytesMut::new();
+        let encoded = put_header::<R>(&mut bytes, version, 0)
+            .and_then(|()| request.encode(&mut bytes, version).map_err(io::Error::other));
+        if let Err(error) = encoded {
+            tracing::error!(%error, api = R::KEY, version, "cannot encode a request");
+            return callback(Err(Code::UnknownServerError));
+        }
         let callback = move |response: Result<Bytes, Code>| {
             callback(response.and_then(|response| {
                 let response = read::<R>(response, version);
                 response.map(|(_, response)| response).map_err(|_| Code::UnknownServerError)
             }));
         };
-        self.send(bytes, client, host, Box::new(callback));
+        self.send(bytes.freeze(), client, host, Box::new(callback));
     }
 
     fn send(&self, request: Bytes, client: &Principal, host: &str, callback: Callback) {
-        if request.len() > REQUEST_BYTES_MAX {
-            tracing::warn!(
-                client = host,
-                bytes = request.len(),
-                "not forwarding a request of more than 16 MiB to the controller"
-            );
-            return callback(Err(Code::InvalidRequest));
-        }
         let envelope = EnvelopeRequest::default()
             .with_request_data(request)
             .with_request_principal(Some(principal(client)))
