@@ -173,8 +173,9 @@ impl Input {
 
     fn end_if_whole(&mut self) {
         if matches!(&self.partial, Partial::Body { size, have, .. } if have == size)
-            && let Partial::Body { buffer, .. } = std::mem::take(&mut self.partial)
+            && let Partial::Body { mut buffer, .. } = std::mem::take(&mut self.partial)
         {
+            buffer.complete();
             self.frames.push_back(buffer);
         }
     }

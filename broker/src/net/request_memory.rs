@@ -7,7 +7,8 @@
 //! ```
 //!
 //! So clients that announce much and send little take no memory from others. When all is used, one request may have more, since
-//! requests that wait for each other's memory would wait for ever.
+//! requests that wait for each other's memory would wait for ever. Only that one grows beyond a sixteenth of the bound as its bytes come,
+//! so large requests do not fill the memory with their halves while they wait. If it needs more than half, the free buffers are released.
 
 #![forbid(unsafe_code)]
 
@@ -151,7 +152,7 @@ impl Buffer {
         let next = size.min(SMALL_BYTES.max(2 * had));
         let wanted = if memory.take(size - had, memory.bytes_max / 2) {
             size
-        } else if memory.take(next - had, memory.bytes_max) {
+        } else if had < memory.bytes_max / 16 && memory.take(next - had, memory.bytes_max) {
             next
         } else {
             let is_small = is_alone && size <= SMALL_BYTES;
@@ -160,6 +161,9 @@ impl Buffer {
                     return false;
                 }
                 *may_exceed = true;
+            }
+            if next > memory.bytes_max / 2 {
+                let _freed = std::mem::take(&mut *memory.kept.lock());
             }
             memory.used.fetch_add(next - had, Ordering::Relaxed);
             next
@@ -179,6 +183,15 @@ impl Buffer {
         *length = larger.len().min(size);
         memory.keep(std::mem::replace(bytes, larger));
         true
+    }
+
+    /// All bytes have come. If the bound holds, another request may exceed it, since this one may wait long for its response.
+    pub(super) fn complete(&mut self) {
+        let Share { memory, may_exceed, .. } = &mut self.share;
+        if *may_exceed && memory.used.load(Ordering::Relaxed) <= memory.bytes_max {
+            *may_exceed = false;
+            memory.is_exceeded.store(false, Ordering::Relaxed);
+        }
     }
 
     pub(super) fn bytes_mut(&mut self) -> &mut [u8] {
@@ -255,7 +268,8 @@ mod tests {
     #[test]
     fn when_all_is_used_small_requests_and_one_large_one_go_on() {
         let memory = Memory::new(1 << 20);
-        let all = request(&memory, 1 << 20, 1 << 20).unwrap();
+        let mut all = request(&memory, 1 << 20, 1 << 20).unwrap();
+        all.complete();
         let large = request(&memory, 5 << 20, 5 << 20).unwrap();
         assert!(request(&memory, 1 << 20, 1).is_none());
         assert!(request(&memory, 10, 1).is_none(), "its client has others");
@@ -265,6 +279,26 @@ mod tests {
         drop((all, next));
         assert!(request(&memory, 10, 1).is_some());
         assert_eq!(memory.used.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn large_requests_wait_for_each_other_with_little_memory() {
+        let memory = Memory::new(16 << 20);
+        drop(request(&memory, 1 << 20, 1));
+        let (first, mut second) = (request(&memory, 25 << 20, 2 << 20).unwrap(), memory.buffer());
+        while second.grow(25 << 20, true) {}
+        assert_eq!(second.len(), 1 << 20);
+        assert!(request(&memory, 4 << 20, 4 << 20).is_some(), "one that fits does not wait");
+        drop(first);
+        let mut within = request(&memory, 9 << 20, 9 << 20).unwrap();
+        assert!(!second.grow(25 << 20, true));
+        within.complete();
+        while second.len() < 25 << 20 {
+            assert!(second.grow(25 << 20, true));
+        }
+        assert_eq!(memory.kept.lock().bytes, 0);
+        second.complete();
+        assert!(request(&memory, 1 << 20, 1).is_none(), "the bound is exceeded");
     }
 
     #[test]
