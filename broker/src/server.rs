@@ -488,6 +488,29 @@ mod tests {
     }
 
     #[test]
+    fn a_query_is_dropped_when_its_client_has_left() {
+        let dir = tempfile::tempdir().unwrap();
+        let server = start(dir.path());
+        let (go_on, waits) = channel::<()>();
+        server.broker.jobs.run(move || waits.recv().unwrap());
+        let describe_log_dirs = [0, 0, 0, 14, 0, 35, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        let [mut leaves, mut stays] = [(); 2].map(|()| connect(server.address()));
+        leaves.write_all(&describe_log_dirs).unwrap();
+        leaves.shutdown(std::net::Shutdown::Write).unwrap();
+        assert_eq!(leaves.read(&mut [0]).unwrap(), 0, "the broker closes the connection too");
+        stays.write_all(&describe_log_dirs).unwrap();
+        go_on.send(()).unwrap();
+        let mut size = [0; 4];
+        stays.read_exact(&mut size).unwrap();
+        let traffic = server.loops.outboxes.iter().map(|outbox| &outbox.traffic);
+        assert_eq!(
+            crate::net::Totals::of(traffic).sent_bytes,
+            u64::from(u32::from_be_bytes(size)) + 4
+        );
+        server.stop().unwrap();
+    }
+
+    #[test]
     fn the_look_at_its_health_fails_while_an_event_loop_hangs() {
         let dir = tempfile::tempdir().unwrap();
         let server = start(dir.path());

@@ -33,9 +33,7 @@ const GROUPS_MAX: usize = 1_000;
 const OF_CLIENT_METRICS: [&str; 3] = ["interval.ms", "match", "metrics"];
 
 pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeConfigsRequest>) {
-    let Request { body: request, access, answer, .. } = from;
-    let broker = Arc::clone(broker);
-    Arc::clone(&broker).jobs.run(move || {
+    super::query(broker, from, |broker, Request { body: request, access, answer, .. }| {
         let mut groups = 0;
         let results = request.resources.iter().map(|resource| {
             let result = DescribeConfigsResult::default()
@@ -48,7 +46,7 @@ pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeConfigsReques
                 GROUP if groups > GROUPS_MAX => refuse(format!(
                     "Ask for the settings of at most {GROUPS_MAX} groups at a time."
                 )),
-                _ => settings_of(&broker, resource),
+                _ => settings_of(broker, resource),
             });
             match settings {
                 Ok(settings) => {

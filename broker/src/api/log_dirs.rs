@@ -3,7 +3,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::Request;
+use super::{Request, query};
 use crate::broker::Broker;
 use crate::cluster::Dir;
 use crate::error::error_code;
@@ -30,22 +30,22 @@ fn told(dir: &Path) -> PathBuf {
 }
 
 pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeLogDirsRequest>) {
-    let (on, response) = (Arc::clone(broker), DescribeLogDirsResponse::default());
     if let Err(code) = from.access.cluster(Operation::Describe) {
-        return from.answer.send(&response.with_error_code(code.code()));
+        return from.answer.send(&DescribeLogDirsResponse::default().with_error_code(code.code()));
     }
-    broker.jobs.run(move || {
-        let results = on.replicas.dirs.iter().map(|dir| {
-            described(dir.engine.dir(), || topics_in(&on, dir, &from.body))
+    query(broker, from, |broker, from| {
+        let results = broker.replicas.dirs.iter().map(|dir| {
+            described(dir.engine.dir(), || topics_in(broker, dir, &from.body))
                 .with_is_cordoned(dir.is_cordoned)
         });
-        from.answer.send(&response.with_results(results.collect()));
+        from.answer.send(&DescribeLogDirsResponse::default().with_results(results.collect()));
     });
 }
 
 pub(super) fn alter(broker: &Arc<Broker>, from: Request<AlterReplicaLogDirsRequest>) {
-    let (on, allowed) = (Arc::clone(broker), from.access.cluster(Operation::Alter));
-    broker.jobs.run(move || from.answer.send(&place(&on, allowed, from.body)));
+    query(broker, from, |broker, from| {
+        from.answer.send(&place(broker, from.access.cluster(Operation::Alter), from.body));
+    });
 }
 
 /// The replicas that a directory has of the topics that are asked for, and how large they are.

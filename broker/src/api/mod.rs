@@ -78,6 +78,21 @@ impl Request {
     }
 }
 
+/// Answers a request that changes nothing on the jobs thread, unless its client has left by then. Clients that time out and ask again would
+/// otherwise make the queue grow without end.
+fn query<M: Send + 'static>(
+    broker: &Arc<Broker>,
+    from: Request<M>,
+    respond: fn(&Broker, Request<M>),
+) {
+    let on = Arc::clone(broker);
+    broker.jobs.run(move || {
+        if !from.client.is_gone() {
+            respond(&on, from);
+        }
+    });
+}
+
 /// Who a client is, for a controller. `None` before its login.
 fn requester(client: &Client) -> Option<Requester> {
     Some(Requester { user: Arc::clone(client.login.user()?), host: Arc::clone(&client.host) })

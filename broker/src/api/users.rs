@@ -19,13 +19,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeUserScramCredentialsRequest>) {
-    let Request { body: request, access, answer, .. } = from;
-    if let Err(code) = access.cluster(Operation::Describe) {
+    if let Err(code) = from.access.cluster(Operation::Describe) {
         let response = DescribeUserScramCredentialsResponse::default();
-        return answer.send(&response.with_error_code(code.code()));
+        return from.answer.send(&response.with_error_code(code.code()));
     }
-    let broker = Arc::clone(broker);
-    Arc::clone(&broker).jobs.run(move || {
+    super::query(broker, from, |broker, Request { body: request, answer, .. }| {
         let response = DescribeUserScramCredentialsResponse::default().with_error_message(None);
         let users = match broker.security.users.all() {
             Ok(users) => users,
