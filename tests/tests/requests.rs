@@ -33,15 +33,17 @@ use loglane_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
 use loglane_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use loglane_protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic;
 use loglane_protocol::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
 use loglane_protocol::messages::delete_share_group_state_request::{
     DeleteStateData, PartitionData,
 };
 use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use loglane_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
 use loglane_protocol::messages::{
-    AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterUserScramCredentialsRequest, ApiKey,
-    ApiVersionsRequest, DeleteShareGroupStateRequest, FeatureLevelRecord, FetchRequest, TopicName,
-    TransactionalId,
+    AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterShareGroupOffsetsRequest,
+    AlterUserScramCredentialsRequest, ApiKey, ApiVersionsRequest, DeleteShareGroupStateRequest,
+    FeatureLevelRecord, FetchRequest, GroupId, OffsetCommitRequest, TopicName, TransactionalId,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use scripted::Controller;
@@ -190,6 +192,36 @@ fn a_long_group_id_is_not_copied_for_any_number_of_share_partitions() {
         let code = client.call(&request, 0).results[0].partitions[0].error_code;
         assert_eq!(code == ResponseError::InvalidRequest.code(), is_refused, "{count}: {code}");
     }
+    broker.stop();
+}
+
+/// Each of these requests of 200 KB could take 300 MB and more otherwise.
+#[test]
+fn a_long_group_id_is_not_copied_for_all_offsets_of_a_request_at_once() {
+    let Some(program) = program() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(&program, dir.path());
+    let mut client = Client::connect(broker.address);
+    client.make_topic(LAST);
+    let (group, topic) = (GroupId(text(&"g".repeat(0x7fff))), TopicName(text(LAST)));
+    let before = broker.memory_mib("VmHWM:");
+    let mut commit = |count| {
+        let topic = OffsetCommitRequestTopic::default().with_name(topic.clone());
+        let topics = vec![topic.with_partitions(vec![Default::default(); count])];
+        let request = OffsetCommitRequest::default().with_group_id(group.clone());
+        client.call(&request.with_topics(topics), 8).topics[0].partitions[0].error_code
+    };
+    client::until("the coordinator is there", || commit(1) == 0);
+    assert_eq!(commit(10_000), ResponseError::UnknownServerError.code());
+
+    let topic = AlterShareGroupOffsetsRequestTopic::default().with_topic_name(topic);
+    let reset = AlterShareGroupOffsetsRequest::default()
+        .with_group_id(GroupId(text(&"s".repeat(0x7fff))))
+        .with_topics(vec![topic.with_partitions(vec![Default::default(); 3_000])]);
+    let partitions = &client.call(&reset, 0).responses[0].partitions;
+    assert!(partitions.len() == 3_000 && partitions.iter().all(|one| one.error_code == 0));
+    let more = broker.memory_mib("VmHWM:") - before;
+    assert!(more < 60, "{more} MiB");
     broker.stop();
 }
 

@@ -68,13 +68,16 @@ pub(super) fn batches(
     for some in split(changes, if may_split { batch_max } else { usize::MAX }) {
         let batch = batch_of(BatchBuilder::new(Codec::None), now_ms, some)?;
         if batch.len() > batch_max || all.len() + batch.len() > all_max {
-            let (partition, bytes) = (log.name(), all.len() + batch.len());
-            tracing::warn!(%partition, bytes, "a request is refused, since its records are too large for max.message.bytes or segment.bytes");
-            return Err(AppendError::Failed(Code::MessageTooLarge));
+            return Err(too_large(log, all.len() + batch.len()));
         }
         all.extend_from_slice(&batch);
     }
     Ok(all.into())
+}
+
+pub(super) fn too_large(log: &Partition, bytes: usize) -> AppendError {
+    tracing::warn!(partition = %log.name(), bytes, "a request is refused, since its records are too large for max.message.bytes or segment.bytes");
+    AppendError::Failed(Code::MessageTooLarge)
 }
 
 /// Splits changes into those of one batch each. A batch has at most `bytes_max` bytes, or one change.

@@ -16,7 +16,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::append::{AppendError, Change, batches, coordinator_code};
+use super::append::{AppendError, Change, batches, coordinator_code, too_large};
 use super::partition::CoordinatorShard;
 use super::shard_context::ShardContext;
 use crate::planted::{Bug, planted};
@@ -92,6 +92,13 @@ impl<S: CoordinatorShard> Writes<S> {
 }
 
 impl<S: CoordinatorShard> ShardContext<'_, S> {
+    /// Refuses a batch of at least this size if the log would.
+    pub(crate) fn check_batch_size(&self, bytes: usize) -> Result<(), Code> {
+        let log = self.leader().log();
+        let fits = bytes <= log.config().batch_bytes_max as usize;
+        fits.then_some(()).ok_or_else(|| too_large(log, bytes).code())
+    }
+
     /// Appends the records of a change in one batch.
     ///
     /// `settle` runs when the outcome of the change is known, however long that takes. It does not run after the coordinator has resigned, since the

@@ -40,7 +40,7 @@ pub(crate) use acquire::{AcquireLimits, Acquired, Availability};
 pub(crate) use directory::StoredStates;
 pub(crate) use in_flight::{ACCEPT, AcknowledgementBatch, Counts, RELEASE, RENEW};
 pub(crate) use partition::{SharePartition, Waiter};
-pub(crate) use persister::Persister;
+pub(crate) use persister::{Answers, Persister};
 pub(crate) use session::{Session, Sessions};
 pub(crate) use state::{PersisterApi, SharePartitionKey, ShareState};
 pub(crate) use wire::PersisterCall;

@@ -6,7 +6,6 @@ use super::Shares;
 use super::coordinator::ShareCoordinatorShard;
 use super::state::{PersisterApi, SharePartitionKey, ShareState};
 use super::wire::{Callback, PersisterRequest};
-
 use crate::context::Context;
 use crate::coordinator::{
     CoordinatorPartition, InternalTopic, coordinator_of, find_partition, load_all,
@@ -14,12 +13,18 @@ use crate::coordinator::{
 use crate::gather::gather;
 use crate::internal::SHARE_GROUPS;
 use loglane_protocol::ResponseError as Code;
+use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// A request that reaches no coordinator is repeated after this time, and this often. Together that outlasts the election after a kill.
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 const ATTEMPTS_MAX: u32 = 75;
+/// The record of each partition has the group's id in its key. The partitions of one call go in rounds whose ids have at most this size.
+const KEYS_BYTES_MAX: usize = 4 << 20;
+
+/// What share coordinators have answered for each partition.
+pub(crate) type Answers = Vec<(SharePartitionKey, Result<ShareState, Code>)>;
 
 pub(crate) struct Persister {
     pub(super) context: Arc<Context>,
@@ -97,14 +102,24 @@ impl Persister {
         );
     }
 
-    /// Sends the same request for several partitions. `callback` gets the answers in the same order.
+    /// Sends the same request for partitions of one group. `callback` gets `answers`, and behind them the new ones in the same order.
     pub(crate) fn ask_all(
         self: &Arc<Persister>,
         api: PersisterApi,
-        all: Vec<(SharePartitionKey, ShareState)>,
-        callback: impl FnOnce(Vec<(SharePartitionKey, Result<ShareState, Code>)>) + Send + 'static,
+        mut all: VecDeque<(SharePartitionKey, ShareState)>,
+        mut answers: Answers,
+        callback: impl FnOnce(Answers) + Send + 'static,
     ) {
-        for ((key, given), slot) in gather(all, callback) {
+        let count = KEYS_BYTES_MAX / all.front().map_or(1, |(key, _)| key.group.len().max(1));
+        let (this, some) = (Arc::clone(self), Vec::from_iter(all.drain(..count.min(all.len()))));
+        let done = move |new| {
+            answers.extend(new);
+            if all.is_empty() {
+                return callback(answers);
+            }
+            Arc::clone(&this.context.timers).run(move || this.ask_all(api, all, answers, callback));
+        };
+        for ((key, given), slot) in gather(some, done) {
             self.ask(key.clone(), api, given, move |outcome| slot.set((key, outcome)));
         }
     }

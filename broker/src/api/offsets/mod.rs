@@ -74,7 +74,9 @@ fn may_commit(
         Code::GroupIdNotFound => missing,
         code => code,
     })?;
-    Ok(shard.take_stale(group, by, offsets))
+    let stale = shard.take_stale(group, by, offsets);
+    // The record of each offset has the group's id in its key. A batch that the log would refuse for these alone is not built.
+    shard.check_batch_size(group.len() * offsets.len()).map(|()| stale)
 }
 
 /// A topic that was found, if it has this partition.

@@ -7,7 +7,7 @@ use super::ShardContext;
 use crate::groups::share::{Assignment, GroupContext, ShareGroup};
 use crate::groups::table::{Group, Members};
 use crate::groups::{Code, Refusal, own};
-use crate::shares::{Persister, PersisterApi, SharePartitionKey, ShareState};
+use crate::shares::{Answers, Persister, PersisterApi, SharePartitionKey, ShareState};
 use crate::topics::Topic;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
@@ -17,9 +17,6 @@ use loglane_protocol::messages::{
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// What share coordinators have answered for each partition.
-type Answers = Vec<(SharePartitionKey, Result<ShareState, Code>)>;
 
 /// A group, for work that goes on in a later task.
 #[derive(Clone)]
@@ -50,27 +47,21 @@ impl ShareGroupHandle {
         self,
         starts: Vec<(SharePartitionKey, i64)>,
         state_epoch: i32,
-        mut known: Answers,
+        known: Answers,
         done: impl FnOnce(Result<Answers, Refusal>) + Send + 'static,
     ) {
         let all = starts
             .into_iter()
             .map(|(key, start)| (key, ShareState { state_epoch, start, ..ShareState::default() }));
-        Arc::clone(&self.persister).ask_all(
-            PersisterApi::Initialize,
-            all.collect(),
-            move |answers| {
-                known.extend(answers);
-                let note = |group: &mut ShareGroup| {
-                    known
-                        .iter()
-                        .filter(|(_, outcome)| outcome.is_ok())
-                        .for_each(|(key, _)| group.finish(&key.topic, key.partition));
-                    known
-                };
-                self.change(note, done);
-            },
-        );
+        let persister = Arc::clone(&self.persister);
+        persister.ask_all(PersisterApi::Initialize, all.collect(), known, move |known| {
+            let note = |group: &mut ShareGroup| {
+                let initialized = known.iter().filter(|(_, outcome)| outcome.is_ok());
+                initialized.for_each(|(key, _)| group.finish(&key.topic, key.partition));
+                known
+            };
+            self.change(note, done);
+        });
     }
 
     /// Gives a state to the partitions that have none. One that has begun keeps its place, also if the group's own note of it was lost.
@@ -80,13 +71,20 @@ impl ShareGroupHandle {
             .map(|(topic, partition, start)| (self.key(topic, partition), start))
             .collect();
         let all = starts.keys().map(|key| (key.clone(), ShareState::default())).collect();
-        Arc::clone(&self.persister).ask_all(PersisterApi::Summary, all, move |mut known| {
-            let new = known.extract_if(.., |(_, outcome)| {
-                outcome.as_ref().is_ok_and(|outcome| outcome.start < 0 && outcome.state_epoch <= 0)
-            });
-            let new = new.filter_map(|(key, _)| starts.remove_entry(&key)).collect();
-            self.initialize(new, state_epoch, known, drop);
-        });
+        Arc::clone(&self.persister).ask_all(
+            PersisterApi::Summary,
+            all,
+            vec![],
+            move |mut known| {
+                let new = known.extract_if(.., |(_, outcome)| {
+                    outcome
+                        .as_ref()
+                        .is_ok_and(|outcome| outcome.start < 0 && outcome.state_epoch <= 0)
+                });
+                let new = new.filter_map(|(key, _)| starts.remove_entry(&key)).collect();
+                self.initialize(new, state_epoch, known, drop);
+            },
+        );
     }
 }
 
@@ -262,22 +260,28 @@ impl ShardContext<'_> {
             let all = places
                 .map(|(id, partition)| (later.key(id, partition), ShareState::default()))
                 .collect();
-            Arc::clone(&later.persister).ask_all(PersisterApi::Delete, all, move |answers| {
-                let mut results: BTreeMap<_, _> = ids.into_iter().map(|id| (id, Ok(()))).collect();
-                results.extend(
-                    answers
-                        .into_iter()
-                        .filter_map(|(key, outcome)| Some((key.topic, Err(outcome.err()?)))),
-                );
-                let note = |group: &mut ShareGroup| {
-                    results
-                        .iter()
-                        .filter(|(_, result)| result.is_ok())
-                        .for_each(|(id, _)| group.forget(id));
-                    results
-                };
-                later.change(note, done);
-            });
+            Arc::clone(&later.persister).ask_all(
+                PersisterApi::Delete,
+                all,
+                vec![],
+                move |answers| {
+                    let mut results: BTreeMap<_, _> =
+                        ids.into_iter().map(|id| (id, Ok(()))).collect();
+                    results.extend(
+                        answers
+                            .into_iter()
+                            .filter_map(|(key, outcome)| Some((key.topic, Err(outcome.err()?)))),
+                    );
+                    let note = |group: &mut ShareGroup| {
+                        results
+                            .iter()
+                            .filter(|(_, result)| result.is_ok())
+                            .for_each(|(id, _)| group.forget(id));
+                        results
+                    };
+                    later.change(note, done);
+                },
+            );
         });
     }
 
