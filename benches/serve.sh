@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `loglane serve` beside Apache Kafka 4.3.1, in turns, under a client that is no bottleneck (tests/src/bin/load.rs): idempotent producers, consumers,
+# `loglane serve` beside Apache Kafka 4.3.1, in turns, under a client that is no bottleneck (tests/src/bin/load): idempotent producers, consumers,
 # and 300 clients that each wait for their last record; with the CPU and the memory of the broker's process.
 # usage: serve.sh [PROGRAM]       Environment: ROUNDS=3, SECONDS_EACH=5, WARM=30, PARTITIONS="1 16 100", PORT=29092
 # Both brokers serve WARM seconds of the same load first, since Java compiles what runs often. Kafka acknowledges from memory, as it does by default;

@@ -47,7 +47,7 @@ class Bench {
         return cluster.brokers.stream().mapToDouble(Node::cpuSeconds).sum();
     }
 
-    /** Starts tests/src/bin/load.rs, which lies beside the program. */
+    /** Starts tests/src/bin/load, which lies beside the program. */
     static Process load(String arguments) throws Exception {
         var command = new ArrayList<>(List.of(arguments.split(" ")));
         command.addFirst(Path.of(System.getenv("PROGRAM")).resolveSibling("load").toString());

@@ -12,9 +12,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a client that meets the unexpected should panic")]
 
-#[path = "../../../broker/tests/client/mod.rs"]
+#[path = "../../../../broker/tests/client/mod.rs"]
 mod client;
-#[path = "../../../broker/tests/client/worker.rs"]
+#[path = "../../../../broker/tests/client/worker.rs"]
 mod worker;
 
 use client::{Client, text};
@@ -40,7 +40,7 @@ const VALUE: [u8; 1024] = [b'x'; 1024];
 /// What a consumer of librdkafka asks for: of a partition, and in all.
 const PARTITION_BYTES: i32 = 1 << 20;
 const FETCH_BYTES: i32 = 50 << 20;
-const USAGE: &str = "usage: load produce|consume|work ADDRESS TOPIC PARTITIONS CLIENTS …; the head of load.rs has the rest";
+const USAGE: &str = "usage: load produce|consume|work ADDRESS TOPIC PARTITIONS CLIENTS …; the head of load/main.rs has the rest";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
