@@ -10,21 +10,24 @@
 //!     workers of a share group take 16 records at a time, and accept them, until RECORDS are done. Prints: records a second
 //! ```
 
-#![allow(clippy::unwrap_used, reason = "a client that meets the unexpected should panic")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a client that meets the unexpected should panic"
+)]
 
 #[path = "../../../../broker/tests/client/mod.rs"]
 mod client;
+mod produce;
 #[path = "../../../../broker/tests/client/worker.rs"]
 mod worker;
 
 use client::{Client, text};
-use loglane::format::{BatchBuilder, BatchHeader, Codec};
-use loglane::io::{Clock, SystemClock};
+use loglane::format::BatchHeader;
 use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use loglane_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use loglane_protocol::messages::{FetchRequest, InitProducerIdRequest, ProduceRequest, TopicName};
+use loglane_protocol::messages::{FetchRequest, TopicName};
 use rustix::time::{ClockId, clock_gettime};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Barrier;
@@ -32,8 +35,6 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 use worker::{ACCEPT, Worker};
 
-/// The newest version in which topics have names.
-const PRODUCE: i16 = 12;
 /// Tansu 0.6 answers version 12 with a tagged field of a later version.
 const FETCH: i16 = 11;
 const VALUE: [u8; 1024] = [b'x'; 1024];
@@ -49,15 +50,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         ["produce", address, topic, partitions, clients, records, under_way, seconds] => {
             let load = Load::new(address, topic, partitions, clients)?;
             let time = Duration::from_secs(seconds.parse()?);
-            let mut took = load.run(|client, partitions| {
-                load.produce(
-                    client,
-                    partitions,
-                    records.parse().unwrap(),
-                    under_way.parse().unwrap(),
-                    time,
-                )
-            });
+            let mut took = produce::run(&load, records.parse()?, under_way.parse()?, time);
             took.sort_unstable();
             let part =
                 |of: usize| took.get(took.len() * of / 100).map_or(0.0, Duration::as_secs_f64);
@@ -110,19 +103,26 @@ impl Load {
         Ok(Load { address: address.parse()?, topic: TopicName(text(topic)), partitions, clients })
     }
 
-    /// Runs all clients at the same time, each with its share of the partitions, and collects what they return.
+    /// Connects one of the clients, and returns its share of the partitions. More clients than partitions share them.
+    fn connect(&self, number: i32) -> (Client, Vec<i32>) {
+        let mut client = Client::connect(self.address);
+        // Kafka's Java client sets this too.
+        client.socket.set_nodelay(true).unwrap();
+        let own =
+            (number % self.partitions..self.partitions).step_by(self.clients.try_into().unwrap());
+        let own: Vec<i32> = own.collect();
+        self.wait_for(&mut client, &own);
+        (client, own)
+    }
+
+    /// Runs all clients at the same time, each on a thread and with its share of the partitions, and collects what they return.
     fn run<T: Send>(&self, work: impl Fn(Client, Vec<i32>) -> Vec<T> + Sync) -> Vec<T> {
         let ready = Barrier::new(self.clients.try_into().unwrap());
         std::thread::scope(|scope| {
             let start = |number: i32| {
                 let (work, ready) = (&work, &ready);
                 scope.spawn(move || {
-                    let mut client = Client::connect(self.address);
-                    // More clients than partitions share them.
-                    let own = (number..self.partitions).step_by(self.clients.try_into().unwrap());
-                    let own: Vec<i32> = own.collect();
-                    let own = if own.is_empty() { vec![number % self.partitions] } else { own };
-                    self.wait_for(&mut client, &own);
+                    let (client, own) = self.connect(number);
                     ready.wait();
                     work(client, own)
                 })
@@ -130,68 +130,6 @@ impl Load {
             let threads: Vec<_> = (0..self.clients).map(start).collect();
             threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
         })
-    }
-
-    /// Sends one batch after the other to the partitions in turn. Returns how long each request took.
-    fn produce(
-        &self,
-        mut client: Client,
-        partitions: Vec<i32>,
-        records: i32,
-        under_way: usize,
-        time: Duration,
-    ) -> Vec<Duration> {
-        let asked = InitProducerIdRequest::default().with_transactional_id(None);
-        let mut producer = client.call(&asked, 4);
-        // A broker of a cluster may have to ask its controller for ids first.
-        client::until("a producer id", || {
-            let has_id = producer.error_code == 0 && producer.producer_id.0 >= 0;
-            if !has_id {
-                producer = client.call(&asked, 4);
-            }
-            has_id
-        });
-        let (mut sequences, mut sent, mut took) = (BTreeMap::new(), VecDeque::new(), Vec::new());
-        // Retention would take old ones.
-        let now_ms = SystemClock::default().now_ms();
-        let began = Instant::now();
-        for partition in partitions.into_iter().cycle() {
-            if began.elapsed() >= time {
-                break;
-            }
-            let sequence = sequences.entry(partition).or_insert(0);
-            let mut batch = BatchBuilder::new(Codec::None);
-            batch.producer(producer.producer_id.0, producer.producer_epoch, *sequence);
-            *sequence += records;
-            for _ in 0..records {
-                batch.append(now_ms, None, Some(&VALUE), &[]).unwrap();
-            }
-            let data = PartitionProduceData::default()
-                .with_index(partition)
-                .with_records(Some(batch.build().unwrap().into()));
-            let topic = TopicProduceData::default()
-                .with_name(self.topic.clone())
-                .with_partition_data(vec![data]);
-            let request = ProduceRequest::default()
-                .with_acks(-1)
-                .with_timeout_ms(30_000)
-                .with_topic_data(vec![topic]);
-            client.send(&request, PRODUCE);
-            sent.push_back(Instant::now());
-            while sent.len() >= under_way {
-                took.push(self.answered(&mut client, &mut sent));
-            }
-        }
-        while !sent.is_empty() {
-            self.answered(&mut client, &mut sent);
-        }
-        took
-    }
-
-    fn answered(&self, client: &mut Client, sent: &mut VecDeque<Instant>) -> Duration {
-        let (code, _) = client::produced(&client.receive::<ProduceRequest>(PRODUCE));
-        assert_eq!(code, 0, "a batch was refused");
-        sent.pop_front().unwrap().elapsed()
     }
 
     fn fetch(&self, places: &BTreeMap<i32, i64>, wait_ms: i32) -> FetchRequest {
