@@ -59,20 +59,41 @@ class Bench {
         return java.util.Arrays.stream(load.inputReader().readLine().split(" ")).mapToDouble(Double::parseDouble).toArray();
     }
 
-    /** 100 workers of a single broker take records of 1 KiB from one partition, 16 at a time, and accept them with their next fetch. */
+    /** Workers of a share group, and the limits of their fetches. */
+    record Workers(int count, int fetchRecords, int fetchMiB) {
+        @Override
+        public String toString() {
+            return "%d workers, fetches of at most %d records and %d MiB".formatted(count, fetchRecords, fetchMiB);
+        }
+    }
+
+    /** Workers of a single broker take records of 1 KiB from one partition, and accept them with their next fetch. */
     static void queue(Path work) throws Exception {
         inTurns(work, 1, (cluster, name, seconds) -> {
             cluster.create(name, 1);
             String target = cluster.brokers.getFirst().address() + " " + name + " 1 ";
-            long records = 50_000;
+            long records = 1_000_000;
             for (double stored = 0; stored < records; ) stored += figuresOf(load("produce " + target + "4 16 5 1"))[0];
             Main.run("sync", "-f", work.toString());
-            Map<String, Double> figures = null;
-            for (long end = System.nanoTime() + (seconds - 5) * 1_000_000_000L; figures == null || System.nanoTime() < end; ) {
-                String group = name + "-" + System.nanoTime();
-                Queues.configure(cluster, group);
-                double cpu = cpuSeconds(cluster), rate = figuresOf(load("work " + target + "100 " + group + " " + records))[0];
-                figures = Map.of("records/s", rate, "CPU s/GB", (cpuSeconds(cluster) - cpu) / (records * 1024 / 1e9));
+            var figures = new HashMap<String, Double>();
+            // 50 MiB is the default of Java's fetch.max.bytes.
+            for (var workers : List.of(new Workers(100, 16, 50), new Workers(100, 16, 1), new Workers(4, 1000, 1))) {
+                double done = 0, took = 0, cpu = 0;
+                // A group that has taken all records before the time is over is followed by a new one.
+                while (took < seconds - 0.5) {
+                    String group = name + "-" + System.nanoTime();
+                    Queues.configure(cluster, group);
+                    Process load = load("work %s%d %s %d %d %d %d".formatted(target, workers.count, group, workers.fetchRecords,
+                            workers.fetchMiB << 20, records, (int) Math.ceil(seconds - took)));
+                    Main.check("joined".equals(load.inputReader().readLine()), "the workers have not joined");
+                    cpu -= cpuSeconds(cluster);
+                    double[] found = figuresOf(load);
+                    cpu += cpuSeconds(cluster);
+                    done += found[0];
+                    took += found[1];
+                }
+                figures.put(workers + ": records/s", done / took);
+                figures.put(workers + ": CPU s/GB", cpu / (done * 1024 / 1e9));
             }
             return figures;
         });

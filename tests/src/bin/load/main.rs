@@ -6,8 +6,9 @@
 //!     Prints: records a second, median and 99th percentile of a request's time in ms, CPU seconds of this client for a GB
 //! load consume ADDRESS TOPIC PARTITIONS CLIENTS
 //!     consumers, each with a connection, read all records once. Prints: records a second, and the CPU seconds for a GB
-//! load work ADDRESS TOPIC PARTITIONS CLIENTS GROUP RECORDS
-//!     workers of a share group take 16 records at a time, and accept them, until RECORDS are done. Prints: records a second
+//! load work ADDRESS TOPIC PARTITIONS CLIENTS GROUP FETCH-RECORDS FETCH-BYTES RECORDS SECONDS
+//!     workers of a share group fetch records and accept them, until RECORDS are done or SECONDS are over.
+//!     Prints "joined" when all have joined, and then: records, seconds
 //! ```
 
 #![allow(
@@ -69,10 +70,23 @@ fn main() -> Result<(), Box<dyn Error>> {
                 cpu_for(count as f64)
             );
         }
-        ["work", address, topic, partitions, clients, group, records] => {
-            let (load, records) =
-                (Load::new(address, topic, partitions, clients)?, records.parse()?);
-            println!("{:.0}", records as f64 / load.work(group, records).as_secs_f64());
+        [
+            "work",
+            address,
+            topic,
+            partitions,
+            clients,
+            group,
+            fetch_records,
+            fetch_bytes,
+            records,
+            seconds,
+        ] => {
+            let load = Load::new(address, topic, partitions, clients)?;
+            let fetch = (fetch_records.parse()?, fetch_bytes.parse()?);
+            let (done, took) =
+                load.work(group, fetch, records.parse()?, Duration::from_secs(seconds.parse()?));
+            println!("{done} {:.3}", took.as_secs_f64());
         }
         _ => return Err(USAGE.into()),
     }
@@ -159,30 +173,31 @@ impl Load {
         });
     }
 
-    /// Has workers take this many records. Returns how long that took after all had joined.
-    fn work(&self, group: &str, records: i64) -> Duration {
-        let (left, joined) =
-            (AtomicI64::new(records), Barrier::new(self.clients.try_into().unwrap()));
+    /// Has workers take this many records, or as many as they can in the time. Returns their number, and how long they took after all had
+    /// joined.
+    fn work(
+        &self,
+        group: &str,
+        (max_records, max_bytes): (i32, i32),
+        records: i64,
+        time: Duration,
+    ) -> (i64, Duration) {
+        let (done, joined) = (AtomicI64::new(0), Barrier::new(self.clients.try_into().unwrap()));
         let times = self.run(|client, _| {
             let mut worker = Worker::join(client, group, &self.topic);
-            (worker.fetch.max_records, worker.fetch.batch_size, worker.fetch.max_wait_ms) =
-                (16, 16, 500);
-            joined.wait();
+            (worker.fetch.max_records, worker.fetch.batch_size) = (max_records, max_records);
+            (worker.fetch.max_bytes, worker.fetch.max_wait_ms) = (max_bytes, 500);
+            if joined.wait().is_leader() {
+                println!("joined");
+            }
             let (began, mut last) = (Instant::now(), Instant::now());
-            while left.load(Ordering::Relaxed) > 0 {
+            while done.load(Ordering::Relaxed) < records && began.elapsed() < time {
                 for found in worker.call() {
                     assert_eq!((found.error_code, found.acknowledge_error_code), (0, 0));
                     for locked in found.acquired_records {
-                        worker.judge(
-                            found.partition_index,
-                            locked.first_offset,
-                            locked.last_offset,
-                            ACCEPT,
-                        );
-                        left.fetch_sub(
-                            locked.last_offset - locked.first_offset + 1,
-                            Ordering::Relaxed,
-                        );
+                        let (first, last_offset) = (locked.first_offset, locked.last_offset);
+                        worker.judge(found.partition_index, first, last_offset, ACCEPT);
+                        done.fetch_add(last_offset - first + 1, Ordering::Relaxed);
                         last = Instant::now();
                     }
                 }
@@ -190,7 +205,7 @@ impl Load {
             worker.leave();
             vec![began, last]
         });
-        *times.iter().max().unwrap() - *times.iter().min().unwrap()
+        (done.into_inner(), *times.iter().max().unwrap() - *times.iter().min().unwrap())
     }
 
     /// Reads partitions to their ends, and counts the records.
