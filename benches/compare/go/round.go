@@ -69,15 +69,18 @@ func finds(store store, span time.Duration, records int) (string, error) {
 	return figures(latencies, 1, bytes, time.Since(start), cpuTime()-cpu), nil
 }
 
-// togetherMax is hashicorp/raft's MaxAppendEntries: so many entries its leader stores in one call.
-const togetherMax = 64
+// hashicorpTogetherMax is hashicorp/raft's MaxAppendEntries: so many entries its leader stores in one call. etcd has no such limit.
+const hashicorpTogetherMax = 64
 
 // round appends for a time, or until it has that many bytes. To one log only one goroutine may append: as a leader of a
 // Raft group does, it stores together what waits, which is a record of each writer.
 func round(store store, work work, span time.Duration, bytesMax int64) (string, error) {
 	goroutines, together := work.writers, 1
 	if work.partitions == 1 {
-		goroutines, together = 1, min(work.writers, togetherMax)
+		goroutines, together = 1, min(work.writers, hashicorpTogetherMax)
+		if _, isEtcd := store.(*etcdStore); isEtcd {
+			together = work.writers
+		}
 	}
 	callBytes := int64(together * work.records * len(work.value))
 	var bytes atomic.Int64
