@@ -187,3 +187,23 @@ fn a_kept_directory_is_taken_again_and_nothing_beside_it_is_touched() {
     assert!(kept.join("bench-2").is_dir() && neighbour.is_dir());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
 }
+
+#[test]
+fn paced_appends_come_at_the_rate_that_is_asked_for_or_at_parts_of_the_peak() {
+    let dir = tempfile::tempdir().unwrap();
+    let paced = |flag, values| {
+        let words =
+            ["bench", "paced", flag, values, "--record-bytes", "10", "--seconds", "0", "--json"];
+        objects(&run(dir.path(), &words))
+    };
+    let figures = paced("--rates", "100,2000");
+    assert_eq!(
+        figures.iter().map(|one| &one["appends_per_s"]).collect::<Vec<_>>(),
+        [100.0, 2000.0]
+    );
+    for key in ["p50_us", "bare_p50_us"] {
+        assert!(figures[1][key].as_f64().unwrap() > 0.0, "{key}: {figures:?}");
+    }
+    assert!(figures[1]["stolen_ms"].is_u64() && figures[1]["bare_cores"].is_f64(), "{figures:?}");
+    assert_eq!(paced("--loads", "3")[0]["load_percent"], 3);
+}

@@ -59,7 +59,7 @@ impl Fanout {
             }
             for _ in 0..COMMITS {
                 limit_ms.push(ms(|| {
-                    journal.write_once()?;
+                    journal.write_once(bytes)?;
                     journalled.write(&batch)
                 })?);
             }

@@ -21,7 +21,7 @@ const ALIGNMENT: usize = 4096;
 const RECYCLED_BYTES: usize = 64 << 20;
 
 /// The engine writes at most this many bytes to a partition at once.
-const GATHERED_BYTES: usize = 1 << 20;
+pub(super) const GATHERED_BYTES: usize = 1 << 20;
 
 /// The number of bytes that are mapped at a time.
 const WINDOW_BYTES: u64 = 4 << 20;
@@ -214,15 +214,16 @@ impl Recycled {
         }
     }
 
-    /// One write.
-    pub(super) fn write_once(&mut self) -> Result<(), Failure> {
-        if self.position + self.length > self.bytes {
+    /// One write of so many bytes, which are at most those of a batch.
+    pub(super) fn write_once(&mut self, bytes: usize) -> Result<(), Failure> {
+        let length = bytes.next_multiple_of(ALIGNMENT);
+        if self.position + length > self.bytes {
             self.position = 0;
         }
-        let bytes = self.buffer.get(self.from..self.from + self.length).unwrap_or_default();
+        let bytes = self.buffer.get(self.from..self.from + length).unwrap_or_default();
         let written = self.file.write_all_at(bytes, self.position as u64);
         written.map_err(|e| failed("write to", &self.path, &e))?;
-        self.position += self.length;
+        self.position += length;
         Ok(())
     }
 
@@ -231,7 +232,7 @@ impl Recycled {
         let mut round = Round::default();
         let start = Instant::now();
         while start.elapsed() < time {
-            self.write_once()?;
+            self.write_once(self.payload)?;
             round.bytes += self.payload as u64;
             round.batches += 1;
             round.records += records;

@@ -71,12 +71,7 @@ fn rows(line: &Value) -> Vec<Row> {
             let what = format!("durable appends at {} % of the peak", line["load_percent"]);
             let is_promised = line["load_percent"] == 50;
             let wanted = if is_promised { Wanted::AtMost(2.0) } else { Wanted::Nothing };
-            vec![row(
-                &what,
-                "p99.9, of a bare write's at that part of its peak",
-                number("ratio"),
-                wanted,
-            )]
+            vec![row(&what, "p99.9, of that of bare writes", number("ratio"), wanted)]
         }
         _ => Vec::new(),
     }
@@ -97,7 +92,7 @@ mod tests {
         let report = write(&lines).expect("a string takes all");
         assert!(report.contains("| 0.96 | at least 0.95 | yes |"), "{report}");
         assert!(report.contains("| 1.20 | at most 1.05 | **no** |"), "{report}");
-        assert!(report.contains("| 3.50 | at most 3 | **no** |"), "{report}");
+        assert!(report.contains("| 3.50 | at most 2 | **no** |"), "{report}");
         assert!(report.contains("| 9.00 |  |  |"), "{report}");
         assert_eq!(write(&[]).expect("a string takes all"), "", "a table without rows");
     }
