@@ -119,6 +119,7 @@ mod topic;
 mod topic_changes;
 mod unlink;
 mod view;
+mod watch_set;
 
 pub use backup::{BranchSync, Branched};
 pub use bytes::Bytes;
@@ -165,3 +166,4 @@ pub use shard::{
 pub use topic::{CLUSTER_METADATA_TOPIC, TOPIC_NAME_MAX, TopicPartition};
 pub use uuid::Uuid;
 pub use view::{PartitionView, View};
+pub use watch_set::{Watch, WatchSet};

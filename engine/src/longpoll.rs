@@ -62,11 +62,7 @@ struct PollStatus {
 
 impl Poll {
     fn measure(&self) -> Measure {
-        match self.isolation {
-            Isolation::HighWatermark => Measure::HighWatermark,
-            Isolation::LogEnd => Measure::LogEnd,
-            Isolation::ReadCommitted => Measure::LastStable,
-        }
+        self.isolation.into()
     }
 
     fn find(&self, interests: &[Interest]) -> PollStatus {

@@ -2,11 +2,22 @@
 
 #![forbid(unsafe_code)]
 
-use super::LogShared;
 use super::watchers::{Measure, Watcher};
+use super::{Isolation, LogShared};
 use crate::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+
+impl From<Isolation> for Measure {
+    /// The offset up to which a reader with this isolation may read.
+    fn from(isolation: Isolation) -> Measure {
+        match isolation {
+            Isolation::HighWatermark => Measure::HighWatermark,
+            Isolation::LogEnd => Measure::LogEnd,
+            Isolation::ReadCommitted => Measure::LastStable,
+        }
+    }
+}
 
 impl LogShared {
     /// Where a measure is now.

@@ -212,10 +212,14 @@ impl Partition {
         }
     }
 
+    /// The log, if it is open.
+    pub(crate) fn log_if_awake(&self) -> Option<Arc<LogShared>> {
+        self.inner.place.log.load_full()
+    }
+
     /// The log with its partition, if it is open.
     pub(crate) fn held_if_awake(&self) -> Option<OpenGuard> {
-        let log = self.inner.place.log.load_full()?;
-        Some(OpenGuard { partition: self.clone(), log })
+        Some(OpenGuard { log: self.log_if_awake()?, partition: self.clone() })
     }
 
     pub(super) fn held(&self) -> Result<OpenGuard> {
