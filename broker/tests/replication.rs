@@ -326,3 +326,59 @@ fn a_follower_with_a_fetch_session_is_served_the_partitions_that_it_does_not_nam
     cluster.elect(BROKER);
     assert_eq!(next(unchanged).unwrap().error_code, Code::FencedLeaderEpoch.code());
 }
+
+/// A fetch session of one partition, which has become idle.
+struct IdleSession {
+    client: Client,
+    /// The next request, which names no partition.
+    request: FetchRequest,
+}
+
+impl IdleSession {
+    fn start(cluster: &Cluster, first: FetchRequest) -> IdleSession {
+        let mut client = cluster.client();
+        let id = client.call(&first.clone().with_session_epoch(0), FETCH).session_id;
+        let request = first.with_topics(Vec::new()).with_session_id(id).with_session_epoch(0);
+        let mut session = IdleSession { client, request };
+        for _ in 0..5 {
+            session.send(0);
+            assert!(session.receive().is_none());
+        }
+        session
+    }
+
+    fn send(&mut self, wait_ms: i32) {
+        self.request.session_epoch += 1;
+        self.client.send(&self.request.clone().with_max_wait_ms(wait_ms), FETCH);
+    }
+
+    fn receive(&mut self) -> Option<PartitionData> {
+        let response = self.client.receive::<FetchRequest>(FETCH);
+        assert_eq!(response.error_code, 0);
+        response.responses.into_iter().flat_map(|topic| topic.partitions).next()
+    }
+}
+
+#[test]
+fn a_record_in_an_idle_partition_wakes_the_follower_and_then_the_consumer() {
+    let cluster = Cluster::start();
+    let mut follower = IdleSession::start(&cluster, cluster.follower_fetch(0, -1));
+    let mut consumer = IdleSession::start(&cluster, cluster.consumer_fetch(0));
+    follower.send(LONG_MS);
+    consumer.send(LONG_MS);
+    cluster.append("first");
+    assert!(has(&follower.receive().unwrap(), "first"));
+    fetch(&mut cluster.client(), &cluster.follower_fetch(1, 1));
+    assert!(has(&consumer.receive().unwrap(), "first"));
+}
+
+#[test]
+fn the_reader_of_an_idle_partition_learns_of_an_election() {
+    let mut cluster = Cluster::start();
+    let mut follower = IdleSession::start(&cluster, cluster.follower_fetch(0, -1));
+    cluster.elect(OTHER);
+    until("the follower is fenced", || {
+        follower.send(0);
+        follower.receive().is_some_and(|data| data.error_code == Code::FencedLeaderEpoch.code())
+    });
+}

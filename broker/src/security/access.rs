@@ -144,6 +144,15 @@ impl Access {
         self.limits.is_some()
     }
 
+    /// Whether both are of the same user under the same ACLs, and so allow the same.
+    pub(crate) fn is_same_as(&self, other: &Access) -> bool {
+        let identity = |access: &Access| {
+            let Limits { rules, user, .. } = access.limits.as_ref()?;
+            Some((Arc::as_ptr(rules), user.as_ref().map(Arc::as_ptr)))
+        };
+        identity(self) == identity(other)
+    }
+
     /// The authorized operations among these, as the bit field of Kafka's responses.
     pub(crate) fn allowed_of(
         &self,

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{CachedPartition, Fetch, Lookup};
+use super::{CachedPartition, Fetch, Lookup, PartitionResult};
 use crate::security::Access;
 use crate::sync::Mutex;
 use crate::topics::{Topic, TopicKey, Topics};
@@ -17,8 +17,11 @@ const WAIT_MIN: Duration = Duration::from_secs(5);
 pub(super) const NOT_OPEN: Code = Code::NotLeaderOrFollower;
 
 /// Those of a session's partitions that have to be opened.
-pub(super) fn of_session(topics: &Topics, wanted: &[CachedPartition]) -> Vec<(Arc<Topic>, i32)> {
-    let closed = wanted.iter().filter(|wanted| wanted.is_closed());
+pub(super) fn of_session<'a>(
+    topics: &Topics,
+    wanted: impl Iterator<Item = &'a CachedPartition>,
+) -> Vec<(Arc<Topic>, i32)> {
+    let closed = wanted.filter(|wanted| wanted.is_closed());
     let find =
         |wanted: &CachedPartition| topics.find(TopicKey::of(&wanted.topic, wanted.topic_id)).ok();
     closed.filter_map(|wanted| Some((find(wanted)?, wanted.number))).collect()
@@ -38,16 +41,18 @@ impl Fetch {
             return self.on_disk(move |fetch| fetch.answer_beside(closed, access, bytes_min, wait));
         };
         let broker = Arc::clone(&self.broker);
-        let mut open = found.iter().zip(&self.session.wanted).filter(|(_, one)| !one.is_closed());
-        if open.any(|(found, _)| found.bytes() > 0 || found.is_urgent()) {
+        let has_news = |(found, wanted): (&PartitionResult, &CachedPartition)| {
+            !wanted.is_closed() && (found.bytes() > 0 || found.is_urgent())
+        };
+        if found.iter().zip(self.session.active()).any(has_news) {
             self.send(found);
             for (topic, number) in closed {
                 broker.replicas.with_open(&topic, number, |_| {});
             }
             return;
         }
-        let interests = self.interests();
         let (wait_max, isolation) = (wait.max(WAIT_MIN), self.isolation);
+        let woken = self.long_poll(&self.interests(), bytes_min.max(1), wait_max);
         let outbox = Arc::clone(self.answer.outbox());
         let waiting = Arc::new(Mutex::new(Some((self, access))));
         let go_on = move || {
@@ -56,14 +61,12 @@ impl Fetch {
             outbox.run(move || {
                 fetch.may_wait = false;
                 let (broker, reader) = (&fetch.broker, &fetch.reader);
-                fetch.session.refresh(&Lookup { broker, access: &access, reader });
+                fetch.session.refresh(&Lookup { broker, access: &access, reader, isolation });
                 fetch.answer_or_wait(bytes_min, wait);
             });
         };
         broker.timers.run_in(wait_max, go_on.clone());
-        if !interests.is_empty()
-            && let Ok(woken) = broker.engine.long_poll(&interests, bytes_min, wait_max, isolation)
-        {
+        if let Ok(woken) = woken {
             let go_on = go_on.clone();
             woken.on_ready(move |_| go_on());
         }

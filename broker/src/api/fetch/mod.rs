@@ -11,8 +11,9 @@ use crate::broker::Broker;
 use crate::cluster::Replica;
 use crate::error::code_of;
 use crate::net::Responder;
+use crate::runtime;
 use crate::security::{Direction, Operation};
-use loglane::{FetchOptions, Isolation, Lease, Offset, Partition, Uuid};
+use loglane::{FetchOptions, Isolation, Lease, Offset, Partition, Pending, Uuid, Watch, Woken};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::fetch_request::FetchPartition;
@@ -24,7 +25,7 @@ pub(crate) use session::Sessions;
 use session::{Lookup, Session};
 use source::{Reader, Source};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Most bytes of a response (`fetch.max.bytes` of a broker).
 const BYTES_MAX: u64 = 55 << 20;
@@ -60,6 +61,10 @@ struct CachedPartition {
     /// High watermark and log start offset that the client knows.
     told: (i64, i64),
     source: Result<Source, Code>,
+    /// How many responses in a row had nothing to tell of it.
+    quiet_responses: u8,
+    /// It is idle, and no request reads it.
+    watch: Option<Watch>,
 }
 
 /// What one partition gives.
@@ -75,10 +80,11 @@ pub(super) fn handle(broker: &Arc<Broker>, from: Request<FetchRequest>) {
         Reader::Follower { .. } => access.cluster(Operation::ClusterAction),
         Reader::Consumer { .. } => Ok(()),
     };
-    let lookup = Lookup { broker, access: &access, reader: &fetch.reader };
+    let lookup =
+        Lookup { broker, access: &access, reader: &fetch.reader, isolation: fetch.isolation };
     match allowed.and_then(|()| client.sessions.fetches.take(&lookup, request)) {
         Ok(session) => {
-            let closed = closed::of_session(&broker.topics, &session.wanted);
+            let closed = closed::of_session(&broker.topics, session.active());
             let fetch = Fetch { session, ..fetch };
             match closed.is_empty() {
                 true => fetch.answer_or_wait(bytes_min, wait),
@@ -137,13 +143,34 @@ impl Fetch {
             return self.send(found);
         }
         let interests = self.interests();
-        match self.broker.engine.long_poll(&interests, bytes_min, wait, self.isolation) {
-            Ok(woken) => woken.on_ready(move |_| {
-                let outbox = Arc::clone(self.answer.outbox());
-                outbox.run(move || Fetch { may_wait: false, ..self }.answer_now());
-            }),
-            // The look says what is wrong.
-            Err(_) => self.answer_now(),
+        // The look says what is wrong.
+        let Ok(woken) = self.long_poll(&interests, bytes_min, wait) else {
+            return self.answer_now();
+        };
+        let until = runtime::now() + wait;
+        woken.on_ready(move |_| {
+            let outbox = Arc::clone(self.answer.outbox());
+            outbox.run(move || Fetch { may_wait: false, ..self }.on_woken(bytes_min, until));
+        });
+    }
+
+    /// Waits for the active partitions. A change of an idle one ends the wait, too.
+    fn long_poll(
+        &self,
+        interests: &[(Partition, Offset)],
+        bytes_min: u64,
+        wait: Duration,
+    ) -> loglane::Result<Pending<Woken>> {
+        let (woken, disarm) =
+            self.broker.engine.arm_long_poll(interests, bytes_min, wait, self.isolation)?;
+        self.session.changes.interrupt(disarm);
+        Ok(woken)
+    }
+
+    fn on_woken(mut self, bytes_min: u64, until: Instant) {
+        match self.session.take_changes() && !self.client.is_gone() {
+            true => self.answer_or_wait(bytes_min, until.saturating_duration_since(runtime::now())),
+            false => self.answer_now(),
         }
     }
 
@@ -176,16 +203,14 @@ impl Fetch {
             };
             Some((log, from))
         };
-        self.session.wanted.iter().filter_map(interest).collect()
+        self.session.active().filter_map(interest).collect()
     }
 
-    /// What each partition has, in the order in which they are wanted. `None` if this thread would have to wait for the disk,
+    /// What each active partition has, in their order. `None` if this thread would have to wait for the disk,
     /// and must not.
     fn read_all(&self) -> Option<Vec<PartitionResult>> {
-        let wanted = &self.session.wanted;
-        let (before, from) = wanted.split_at(self.session.first.min(wanted.len()));
         let (mut left, mut has_some) = (self.bytes_max, false);
-        let mut read_all = |wanted: &CachedPartition| {
+        let read = |wanted: &CachedPartition| {
             let found = match wanted.served() {
                 Ok((source, replica)) => self.find_at(wanted, source, replica, left, has_some)?,
                 Err(code) => wanted.failed(code),
@@ -194,11 +219,7 @@ impl Fetch {
             left = left.saturating_sub(found.bytes());
             Some(found)
         };
-        let found: Option<Vec<PartitionResult>> =
-            from.iter().chain(before).map(&mut read_all).collect();
-        let mut found = found?;
-        found.rotate_right(before.len());
-        Some(found)
+        self.session.active().map(read).collect()
     }
 
     /// `left` is how much the response still takes. Its first batch comes whole, however large it is; behind it (`has_some`)
@@ -255,12 +276,16 @@ impl Fetch {
             false => charge(broker, client, id, Direction::Consume, bytes, &self.answer),
         };
         let (mut topics, mut leases) = (Vec::<FetchableTopicResponse>::new(), Vec::new());
-        for (wanted, found) in self.session.wanted.iter_mut().zip(found) {
+        let mut found = found.into_iter();
+        self.session.for_each_active(|wanted| {
+            let Some(found) = found.next() else { return };
             let now = (found.data.high_watermark, found.data.log_start_offset);
             let is_new = found.bytes() > 0 || found.is_urgent() || now != wanted.told;
             wanted.told = now;
+            wanted.quiet_responses =
+                if is_new { 0 } else { wanted.quiet_responses.saturating_add(1) };
             if goes_on && !is_new {
-                continue;
+                return;
             }
             leases.push(found.lease);
             match topics.last_mut().filter(|last| wanted.is_of(&last.topic, last.topic_id)) {
@@ -274,12 +299,12 @@ impl Fetch {
                     });
                 }
             }
-        }
+        });
         let codes = topics.iter().flat_map(|topic| &topic.partitions).map(|data| data.error_code);
         self.answer.outbox().traffic.errors(ApiKey::Fetch as i16, codes);
         let response = FetchResponse::default().with_throttle_time_ms(throttle_ms);
         let response = response.with_session_id(self.session.id).with_responses(topics);
-        self.session.first = last.map_or(self.session.first, |last| last + 1);
+        self.session.on_response(last.map_or(0, |last| last + 1), self.isolation);
         self.client.sessions.fetches.give_back(self.session);
         self.answer.send_fetched(&response, leases);
     }
@@ -316,6 +341,8 @@ impl CachedPartition {
             bytes_max: u64::try_from(asked.partition_max_bytes).unwrap_or(1).max(1),
             told: (-1, -1),
             source: Err(closed::NOT_OPEN),
+            quiet_responses: 0,
+            watch: None,
         }
     }
 

@@ -2,6 +2,10 @@
 //! partitions with something new (Kafka: `FetchSession`).
 //!
 //! A session belongs to its connection and ends with it: a client that connects again begins a new one anyway.
+//!
+//! A request reads only the *active* partitions of its session. One that has had nothing to tell for some requests becomes *idle*: the
+//! engine watches it, and it is active again when its log changes or the client names it. Idle partitions are checked against their
+//! replicas when the metadata or the ACLs change, and else in turn, which keeps an idle follower in the ISR.
 
 #![forbid(unsafe_code)]
 
@@ -13,16 +17,21 @@ use crate::runtime;
 use crate::security::Access;
 use crate::sync::Mutex;
 use crate::topics::TopicKey;
-use loglane::Uuid;
+use loglane::{Isolation, Partition, Uuid, WatchSet};
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::fetch_request::{FetchTopic, ForgottenTopic};
 use loglane_protocol::messages::{FetchRequest, TopicName};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// Sessions of one connection; a client has one for each of its consumers.
 const SESSIONS_MAX: usize = 16;
 /// Epochs that are none of a session that goes on.
 const NEW: i32 = 0;
 const NONE: i32 = -1;
+/// A partition becomes idle after so many responses without it. A watch costs more than a read that finds nothing.
+const QUIET_RESPONSES: u8 = 2;
 
 /// The sessions of a connection.
 #[derive(Default)]
@@ -35,13 +44,37 @@ pub(super) struct Session {
     pub(super) id: i32,
     /// Of the next request.
     epoch: i32,
-    pub(super) wanted: Vec<CachedPartition>,
-    /// Where each partition is in `wanted`.
-    places: HashMap<(Uuid, TopicName, i32), usize>,
-    /// The first to look at, so that each gets its turn when a response is full.
-    pub(super) first: usize,
-    /// The version of topics and replicas for which its partitions were last looked up.
-    version: u64,
+    /// Each partition keeps its slot, whose number is the token of its watch.
+    slots: Vec<Option<CachedPartition>>,
+    free_slots: Vec<usize>,
+    slot_of: HashMap<(Uuid, TopicName, i32), usize>,
+    /// The slots of the active partitions, in the order in which they are read.
+    active: Vec<usize>,
+    pub(super) changes: WatchSet,
+    /// The version of topics and replicas, the ACLs and the isolation for which its partitions were last looked up.
+    looked_up: Option<(u64, Access, Isolation)>,
+    sweep: Sweep,
+}
+
+/// Gives each slot a turn in every interval, spread over that time.
+#[derive(Default)]
+struct Sweep {
+    began: Option<Instant>,
+    next: usize,
+}
+
+impl Sweep {
+    /// The slots among `count` whose turn has come since the last call.
+    fn due(&mut self, count: usize, interval: Duration, now: Instant) -> Range<usize> {
+        let elapsed = now.saturating_duration_since(*self.began.get_or_insert(now));
+        if elapsed >= interval {
+            self.began = Some(now);
+            return std::mem::take(&mut self.next)..count;
+        }
+        let until = count as u128 * elapsed.as_micros() / interval.as_micros().max(1);
+        let until = usize::try_from(until).unwrap_or(count).max(self.next);
+        std::mem::replace(&mut self.next, until)..until
+    }
 }
 
 /// Who looks partitions up, and where.
@@ -49,6 +82,7 @@ pub(super) struct Lookup<'a> {
     pub(super) broker: &'a Broker,
     pub(super) access: &'a Access,
     pub(super) reader: &'a Reader,
+    pub(super) isolation: Isolation,
 }
 
 impl Sessions {
@@ -60,8 +94,8 @@ impl Sessions {
             let has_room = request.session_epoch == NEW && sessions.len() < SESSIONS_MAX;
             let id = if has_room { new_id() } else { 0 };
             drop(sessions);
-            let mut session =
-                Session { id, version: lookup.broker.version(), ..Session::default() };
+            let mut session = Session { id, ..Session::default() };
+            session.is_outdated(lookup);
             session.add(lookup, request.topics);
             session.arrive(lookup);
             return Ok(session);
@@ -102,7 +136,19 @@ impl Session {
         self.epoch > 0
     }
 
-    fn add(&mut self, Lookup { broker, access, reader }: &Lookup<'_>, asked: Vec<FetchTopic>) {
+    /// The partitions that a request reads, in their order.
+    pub(super) fn active(&self) -> impl Iterator<Item = &CachedPartition> {
+        self.active.iter().filter_map(|slot| self.slots.get(*slot)?.as_ref())
+    }
+
+    /// Visits the same partitions.
+    pub(super) fn for_each_active(&mut self, mut visit: impl FnMut(&mut CachedPartition)) {
+        for slot in &self.active {
+            self.slots.get_mut(*slot).and_then(Option::as_mut).into_iter().for_each(&mut visit);
+        }
+    }
+
+    fn add(&mut self, Lookup { broker, access, reader, .. }: &Lookup<'_>, asked: Vec<FetchTopic>) {
         for topic in asked {
             let found = reader.topic(broker, access, TopicKey::of(&topic.topic, topic.topic_id));
             let hosted = found.as_ref().map(|topic| broker.replicas.of(topic));
@@ -111,18 +157,25 @@ impl Session {
                     Ok(hosted) => hosted.if_open(asked.partition).map(Option::<&_>::cloned),
                     Err(code) => Err(**code),
                 };
-                let wanted = CachedPartition::new(&topic.topic, topic.topic_id, &asked, replica);
-                let known =
-                    self.places.get(&wanted.place()).and_then(|at| self.wanted.get_mut(*at));
-                match known {
-                    Some(known) => *known = CachedPartition { told: known.told, ..wanted },
-                    None => {
-                        self.places.insert(wanted.place(), self.wanted.len());
-                        self.wanted.push(wanted);
-                    }
-                }
+                self.insert(CachedPartition::new(&topic.topic, topic.topic_id, &asked, replica));
             }
         }
+    }
+
+    /// Adds a partition or replaces it, and makes it active.
+    fn insert(&mut self, mut wanted: CachedPartition) {
+        let slot = *self.slot_of.entry(wanted.place()).or_insert_with(|| {
+            self.free_slots.pop().unwrap_or_else(|| {
+                self.slots.push(None);
+                self.slots.len() - 1
+            })
+        });
+        let Some(known) = self.slots.get_mut(slot) else { return };
+        if known.as_ref().is_none_or(|known| known.watch.is_some()) {
+            self.active.push(slot);
+        }
+        wanted.told = known.as_ref().map_or(wanted.told, |known| known.told);
+        *known = Some(wanted);
     }
 
     fn forget(&mut self, forgotten: &[ForgottenTopic]) {
@@ -131,35 +184,140 @@ impl Session {
         }
         for topic in forgotten {
             for number in &topic.partitions {
-                self.places.remove(&(topic.topic_id, topic.topic.clone(), *number));
+                let place = (topic.topic_id, topic.topic.clone(), *number);
+                let Some(slot) = self.slot_of.remove(&place) else { continue };
+                self.slots.get_mut(slot).map(Option::take);
+                self.free_slots.push(slot);
             }
         }
-        self.wanted.retain(|wanted| self.places.contains_key(&wanted.place()));
-        for (at, wanted) in self.wanted.iter().enumerate() {
-            self.places.insert(wanted.place(), at);
+        self.active.retain(|slot| self.slots.get(*slot).is_some_and(Option::is_some));
+    }
+
+    /// Makes the partitions active whose logs have changed. True if there are any.
+    pub(super) fn take_changes(&mut self) -> bool {
+        let before = self.active.len();
+        for slot in self.changes.take().into_iter().filter_map(|token| token.try_into().ok()) {
+            self.activate(slot);
+        }
+        self.active.len() > before
+    }
+
+    fn activate(&mut self, slot: usize) {
+        let wanted = self.slots.get_mut(slot).and_then(Option::as_mut);
+        if wanted.and_then(|wanted| wanted.watch.take()).is_some() {
+            self.active.push(slot);
         }
     }
 
-    /// Looks again for partitions that were not served, and for all when topics or replicas have changed since: a topic of the same name is
-    /// another topic. Where rules hold they may have changed.
-    pub(super) fn refresh(&mut self, lookup: &Lookup<'_>) {
-        let Lookup { broker, access, reader } = lookup;
-        let version = broker.version();
-        let is_new = std::mem::replace(&mut self.version, version) != version;
-        let may_differ = |wanted: &&mut CachedPartition| {
-            is_new || !matches!(wanted.replica, Ok(Some(_))) || access.is_limited()
-        };
-        for wanted in self.wanted.iter_mut().filter(may_differ) {
-            let topic = reader.topic(broker, access, TopicKey::of(&wanted.topic, wanted.topic_id));
-            wanted.replica = topic
-                .and_then(|topic| Ok(broker.replicas.of(&topic).if_open(wanted.number)?.cloned()));
+    /// Whether the partitions have to be looked up again: a topic of the same name may be another topic now, or be forbidden.
+    fn is_outdated(&mut self, lookup: &Lookup<'_>) -> bool {
+        let version = lookup.broker.version();
+        let holds = self.looked_up.as_ref().is_some_and(|(known, access, isolation)| {
+            (*known, *isolation) == (version, lookup.isolation) && access.is_same_as(lookup.access)
+        });
+        if !holds
+            && let Some((_, _, isolation)) =
+                self.looked_up.replace((version, lookup.access.clone(), lookup.isolation))
+            && isolation != lookup.isolation
+        {
+            (0..self.slots.len()).for_each(|slot| self.activate(slot));
         }
+        !holds
+    }
+
+    /// Prepares a further request: finds the partitions that it has to read, and checks them against their replicas.
+    pub(super) fn refresh(&mut self, lookup: &Lookup<'_>) {
+        self.take_changes();
+        let is_outdated = self.is_outdated(lookup);
+        let due = match lookup.broker.replicas.idle_check_interval() {
+            _ if is_outdated => 0..self.slots.len(),
+            Some(interval) => self.sweep.due(self.slots.len(), interval, runtime::now()),
+            None => 0..0,
+        };
+        for slot in due {
+            let wanted = self.slots.get_mut(slot).and_then(Option::as_mut);
+            let Some(wanted) = wanted.filter(|wanted| wanted.watch.is_some()) else { continue };
+            if !is_outdated || !wanted.look_up(lookup) {
+                wanted.source = lookup.reader.arrive(lookup.broker, wanted);
+                if wanted.source.is_ok_and(|source| source.may_idle) {
+                    continue;
+                }
+            }
+            self.activate(slot);
+        }
+        self.for_each_active(|wanted| {
+            if is_outdated || !matches!(wanted.replica, Ok(Some(_))) {
+                wanted.look_up(lookup);
+            }
+        });
         self.arrive(lookup);
     }
 
     fn arrive(&mut self, lookup: &Lookup<'_>) {
-        for wanted in &mut self.wanted {
-            wanted.source = lookup.reader.arrive(lookup.broker, wanted);
+        self.for_each_active(|wanted| wanted.source = lookup.reader.arrive(lookup.broker, wanted));
+    }
+
+    /// Ends a request. The first `served` active partitions go behind the others, so that each gets its turn when a response is full.
+    pub(super) fn on_response(&mut self, served: usize, isolation: Isolation) {
+        if self.id == 0 {
+            return;
+        }
+        self.active.rotate_left(served);
+        self.active.retain(|slot| {
+            let Some(wanted) = self.slots.get_mut(*slot).and_then(Option::as_mut) else {
+                return false;
+            };
+            if wanted.quiet_responses >= QUIET_RESPONSES
+                && let Ok((source, replica)) = wanted.served()
+                && source.may_idle
+                && wanted.has_all(&replica.log, isolation)
+            {
+                let watch = self.changes.watch(&replica.log, isolation, *slot as u64);
+                // The watch misses what came just before it.
+                wanted.watch = watch.filter(|_| wanted.has_all(&replica.log, isolation));
+            }
+            wanted.watch.is_none()
+        });
+    }
+}
+
+impl CachedPartition {
+    /// Finds its replica. True if that is another one than before.
+    fn look_up(&mut self, Lookup { broker, access, reader, .. }: &Lookup<'_>) -> bool {
+        let topic = reader.topic(broker, access, TopicKey::of(&self.topic, self.topic_id));
+        let now =
+            topic.and_then(|topic| Ok(broker.replicas.of(&topic).if_open(self.number)?.cloned()));
+        let before = std::mem::replace(&mut self.replica, now);
+        !matches!((&before, &self.replica), (Ok(Some(a)), Ok(Some(b))) if Arc::ptr_eq(a, b))
+    }
+
+    /// Whether the client has all the records that it may read, and knows the high watermark and the log start offset.
+    fn has_all(&self, log: &Partition, isolation: Isolation) -> bool {
+        let limit = match isolation {
+            Isolation::LogEnd => log.log_end_offset(),
+            Isolation::HighWatermark => log.high_watermark(),
+            Isolation::ReadCommitted => log.last_stable_offset(),
+        };
+        (limit..=log.log_end_offset()).contains(&self.from)
+            && self.told == (log.high_watermark().0, log.log_start_offset().0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sweep_gives_each_slot_one_turn_in_an_interval_however_often_requests_come() {
+        let (interval, start) = (Duration::from_secs(4), runtime::now());
+        for (step_ms, most) in [(1, 1), (500, 125), (4000, 1000)] {
+            let (mut sweep, mut turns) = (Sweep::default(), [0; 1000]);
+            for ms in (0..=12_000).step_by(step_ms) {
+                let due = sweep.due(turns.len(), interval, start + Duration::from_millis(ms));
+                assert!(due.len() <= most);
+                turns[due].iter_mut().for_each(|turns| *turns += 1);
+            }
+            assert_eq!(turns, [3; 1000]);
         }
     }
 }

@@ -31,6 +31,8 @@ pub(super) struct Source {
     pub(super) is_throttled: bool,
     /// The consumer is to read at this follower instead.
     preferred_replica: Option<BrokerId>,
+    /// The reader has nothing to learn until the log or the metadata changes. A follower outside the ISR is never idle.
+    pub(super) may_idle: bool,
 }
 
 /// The sender of a fetch.
@@ -71,8 +73,8 @@ impl Reader {
         }
     }
 
-    /// Checks the reader's position against a replica, and notes how far a follower has got. Each request does this for all partitions of
-    /// its session, since a follower does not name those in which it has not moved.
+    /// Checks the reader's position against a replica, and notes how far a follower has got. A session does this also for the partitions
+    /// that a request does not name, since a follower names only those in which it has moved.
     pub(super) fn arrive(&self, broker: &Broker, wanted: &CachedPartition) -> Result<Source, Code> {
         let replica = wanted.replica.as_ref().map_err(|code| *code)?;
         let (replica, from) = (replica.as_ref().ok_or(closed::NOT_OPEN)?, wanted.from.0);
@@ -87,19 +89,21 @@ impl Reader {
             _ => replica.leads(wanted.leader_epoch),
         }?;
         let diverging_epoch = replica.diverges(from, wanted.last_fetched_epoch)?;
-        let (mut is_throttled, mut preferred_replica) = (false, None);
+        let (mut is_outside_isr, mut preferred_replica) = (false, None);
         match self {
             Reader::Follower { id, epoch } => {
                 // What it has beyond the place where the logs diverge does not count.
                 if diverging_epoch.is_none() || planted(Bug::DivergingFetchCounts) {
                     replica.fetched(*id, *epoch, wanted.log_start, from)?;
                 }
-                is_throttled = !replica.is_in_isr(*id) && broker.replicas.is_throttled(replica);
+                is_outside_isr = !replica.is_in_isr(*id);
             }
             Reader::Consumer { rack, .. } if rack.is_empty() => {}
             Reader::Consumer { rack, .. } => preferred_replica = replica.follower_in(rack, from),
         }
-        Ok(Source { epoch, diverging_epoch, is_throttled, preferred_replica })
+        let is_throttled = is_outside_isr && broker.replicas.is_throttled(replica);
+        let may_idle = !is_outside_isr && diverging_epoch.is_none() && preferred_replica.is_none();
+        Ok(Source { epoch, diverging_epoch, is_throttled, preferred_replica, may_idle })
     }
 }
 

@@ -28,6 +28,11 @@ pub(super) struct Assignment {
     pub(super) lag_max: Duration,
 }
 
+/// How often a fetch session repeats a follower's fetch for a partition in which nothing happens.
+pub(super) fn idle_check_interval(lag_max: Duration) -> Duration {
+    (lag_max / 8).min(Duration::from_secs(5))
+}
+
 /// Another replica.
 struct FollowerState {
     /// It has everything below, on its own account. −1 before its first fetch in this epoch.
@@ -170,7 +175,10 @@ impl LeaderState {
             return Err(Code::NotLeaderOrFollower);
         }
         let since = match follower.fetched {
-            _ if fetch.offset >= fetch.log_end => Some(fetch.now),
+            // If the partition is idle, the follower's next fetches are not reported until then.
+            _ if fetch.offset >= fetch.log_end => {
+                Some(fetch.now + idle_check_interval(self.now.lag_max))
+            }
             // It has all that was there when it last asked.
             Some((at, end)) if fetch.offset >= end => Some(at),
             _ => None,
@@ -382,7 +390,9 @@ mod tests {
         let mut leading = leading(&[1, 2], now);
         fetch(&mut leading, 2, 100, 100, now);
         leading.commit(100, now);
-        let later = now + LAG_MAX + Duration::from_millis(1);
+        let last = now + idle_check_interval(LAG_MAX) + LAG_MAX;
+        assert_eq!(leading.ask(105, last), None, "its session may have gone on fetching");
+        let later = last + Duration::from_millis(1);
         assert_eq!(leading.ask(100, later), None, "it has everything");
         let wanted = leading.ask(105, later).unwrap();
         assert_eq!(wanted.isr, [(BrokerId(1), 10)]);

@@ -188,6 +188,11 @@ impl Replicas {
         *self.context.next.lock() = None;
     }
 
+    /// How often a fetch session checks each of its idle partitions. `None` if there are no followers.
+    pub(crate) fn idle_check_interval(&self) -> Option<Duration> {
+        (!self.is_sole).then(|| leader_state::idle_check_interval(self.lag_max))
+    }
+
     /// A number that rises whenever a replica may have got another role.
     pub(crate) fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
