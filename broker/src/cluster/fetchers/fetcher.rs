@@ -1,8 +1,12 @@
 //! Fetches from one leader for all replicas that follow it (Kafka's `AbstractFetcherThread` and `RemoteLeaderEndPoint`).
+//!
+//! A round looks only at the *active* replicas. One that has got nothing new is idle: the fetch session repeats its last fetch, and it is
+//! active again when a response names it, or when its leader or its health changes.
 
 #![forbid(unsafe_code)]
 
 use super::copying::{self, Copied};
+use super::session::{FetchSession, TopicIdPartition};
 use crate::cluster::client::Backoff;
 use crate::cluster::replicas::{FetchMode, Replica};
 use crate::cluster::replication::Replication;
@@ -12,12 +16,13 @@ use crate::planted::{Bug, planted};
 use crate::runtime;
 use crate::sync::{Condvar, Mutex, channel};
 use loglane::format::Batch;
-use loglane::{Error, LeaderEpoch, Offset, Partition, Pending, Uuid};
+use loglane::{Error, LeaderEpoch, Offset, Partition, Pending};
 use loglane_protocol::ResponseError as Code;
-use loglane_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+use loglane_protocol::messages::fetch_request::{FetchPartition, ReplicaState};
 use loglane_protocol::messages::fetch_response::PartitionData;
 use loglane_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use loglane_protocol::messages::{BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -36,11 +41,14 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 const STALL_TIME: Duration = Duration::from_secs(5);
 const STALL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
+/// The leader learns after this time that retention has moved the log start offset of an idle replica.
+const LOG_START_INTERVAL: Duration = Duration::from_secs(5);
+
 /// What ListOffsets has in place of a time for the two ends of a log.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-type TopicIdPartition = (Uuid, i32);
+type Session = FetchSession<PartitionFetch>;
 
 pub(super) struct Fetcher {
     leader: BrokerId,
@@ -51,6 +59,8 @@ pub(super) struct Fetcher {
 #[derive(Default)]
 struct FetcherState {
     partitions: HashMap<TopicIdPartition, PartitionFetchState>,
+    /// The partitions that the next round looks at, with those that were removed since the last one.
+    active: BTreeSet<TopicIdPartition>,
     /// Rises with each response that has records.
     round: u64,
     is_stopped: bool,
@@ -100,11 +110,18 @@ impl Fetcher {
             warn_at: None,
         };
         state.partitions.insert((replica.topic_id, replica.number), follower);
+        state.active.insert((replica.topic_id, replica.number));
         self.changed.notify_all();
     }
 
     pub(super) fn remove(&self, id: &TopicIdPartition) {
-        self.state.lock().partitions.remove(id);
+        let mut state = self.state.lock();
+        state.partitions.remove(id);
+        state.active.insert(*id);
+    }
+
+    pub(super) fn activate(&self, id: TopicIdPartition) {
+        self.state.lock().active.insert(id);
     }
 
     pub(super) fn stop(&self) {
@@ -117,11 +134,17 @@ impl Fetcher {
         let (mut client, mut backoff) =
             (BrokerClient::new(&Broker(Arc::clone(on), self.leader)), Backoff::new());
         let (mut fails_since, mut logged) = (None, None::<Instant>);
-        while let Some(due) = self.due(on) {
-            let Err(why) = self.round(on, &mut client, due) else {
+        let (mut session, mut log_starts_checked) = (Session::new(), runtime::now());
+        while let Some(due) = self.due(on, &mut session) {
+            let Err(why) = self.round(on, &mut client, &mut session, due) else {
                 (backoff, fails_since) = (Backoff::new(), None);
+                if runtime::since(log_starts_checked) >= LOG_START_INTERVAL {
+                    log_starts_checked = runtime::now();
+                    self.check_log_starts(&session);
+                }
                 continue;
             };
+            session.reset();
             client.disconnect();
             let since = *fails_since.get_or_insert_with(runtime::now);
             if runtime::since(since) > LOG_INTERVAL
@@ -145,13 +168,24 @@ impl Fetcher {
         (first.map(ToString::to_string).unwrap_or_default(), state.partitions.len())
     }
 
-    /// Waits until there are replicas to ask for. `None` at the end.
-    fn due(&self, on: &Replication) -> Option<Vec<PartitionFetchState>> {
+    /// Activates the replicas whose log no longer starts where the leader was told.
+    fn check_log_starts(&self, session: &Session) {
+        for (id, fetch, asked) in session.iter() {
+            if fetch.follower.replica.log.log_start_offset().0 != asked.log_start_offset {
+                self.activate(*id);
+            }
+        }
+    }
+
+    /// Waits until there are replicas to ask for, and returns the active ones among them. Those that must not fetch now leave the session.
+    /// `None` at the end.
+    fn due(&self, on: &Replication, session: &mut Session) -> Option<Vec<PartitionFetchState>> {
         let mut state = self.state.lock();
         while !state.is_stopped && !on.end.is_set() {
-            if state.partitions.is_empty() {
-                state = self.changed.wait(state);
-                continue;
+            let FetcherState { partitions, active, .. } = &mut *state;
+            if session.is_new() {
+                session.reset();
+                active.extend(partitions.keys());
             }
             let (now, image) = (runtime::now(), on.image.load());
             let is_used_up = on.throttle.is_used_up(&image);
@@ -160,16 +194,24 @@ impl Fetcher {
                 is_used_up && follower.is_behind && on.throttle.is_for(&image, topic, *number)
                     || follower.replica.fetch_mode() == FetchMode::Paused
             };
-            let due = state
-                .partitions
-                .values()
-                .filter(|follower| follower.due <= now && !waits(follower));
-            let mut due: Vec<PartitionFetchState> = due.cloned().collect();
-            if !due.is_empty() {
-                due.sort_by_key(|one| (one.round, one.replica.topic_id, one.replica.number));
+            let mut due = Vec::new();
+            active.retain(|id| {
+                let follower = partitions.get(id);
+                match follower.filter(|follower| follower.due <= now && !waits(follower)) {
+                    Some(follower) => due.push(follower.clone()),
+                    None => session.forget(id),
+                }
+                follower.is_some()
+            });
+            if !due.is_empty() || !session.is_empty() {
+                due.sort_by_key(|one| one.round);
                 return Some(due);
             }
-            state = self.changed.wait_timeout(state, Backoff::MIN).0;
+            session.reset();
+            state = match partitions.is_empty() {
+                true => self.changed.wait(state),
+                false => self.changed.wait_timeout(state, Backoff::MIN).0,
+            };
         }
         None
     }
@@ -179,14 +221,21 @@ impl Fetcher {
         &self,
         on: &Replication,
         client: &mut BrokerClient,
+        session: &mut Session,
         due: Vec<PartitionFetchState>,
     ) -> io::Result<()> {
-        let fetches = self.prepare(on, due);
-        if fetches.is_empty() {
+        self.prepare(on, session, due);
+        if session.is_empty() {
+            session.reset();
             return Ok(());
         }
-        let response = client.try_call(&request(on, fetches.values()))?;
-        for fetch in self.apply(on, &fetches, &response)? {
+        let mut response = client.try_call(&request(on, session))?;
+        if response.error_code != 0 {
+            let why = format!("the broker answers with error {}", response.error_code);
+            return Err(io::Error::other(why));
+        }
+        session.on_response(&mut response);
+        for fetch in self.apply(on, session, &response) {
             self.handle_out_of_range(on, client, fetch)?;
         }
         Ok(())
@@ -196,19 +245,15 @@ impl Fetcher {
     fn apply<'f>(
         &self,
         on: &Replication,
-        fetches: &'f HashMap<TopicIdPartition, PartitionFetch>,
+        session: &'f Session,
         response: &FetchResponse,
-    ) -> io::Result<Vec<&'f PartitionFetch>> {
-        if response.error_code != 0 {
-            let why = format!("the broker answers with error {}", response.error_code);
-            return Err(io::Error::other(why));
-        }
+    ) -> Vec<&'f PartitionFetch> {
         let (mut started, mut out_of_range) = (Vec::new(), Vec::new());
         for topic in &response.responses {
             for data in &topic.partitions {
-                let Some(fetch) = fetches.get(&(topic.topic_id, data.partition_index)) else {
-                    continue;
-                };
+                let id = (topic.topic_id, data.partition_index);
+                let Some(fetch) = session.get(&id) else { continue };
+                self.activate(id);
                 if fetch.is_throttled {
                     on.throttle.use_up(data.records.as_ref().map_or(0, |records| records.len()));
                 }
@@ -229,15 +274,11 @@ impl Fetcher {
                 Err(error) => self.failed(&fetch.follower, &error),
             }
         }
-        Ok(out_of_range)
+        out_of_range
     }
 
     /// Makes what the replicas have durable: whoever asks from an offset on promises to keep all before it. All of them share the disk's time.
-    fn prepare(
-        &self,
-        on: &Replication,
-        due: Vec<PartitionFetchState>,
-    ) -> HashMap<TopicIdPartition, PartitionFetch> {
+    fn prepare(&self, on: &Replication, session: &mut Session, due: Vec<PartitionFetchState>) {
         let image = on.image.load();
         let flushes = due.into_iter().map(|follower| {
             let log = &follower.replica.log;
@@ -249,16 +290,17 @@ impl Fetcher {
             (follower, from, is_probe, flush)
         });
         let flushes: Vec<_> = flushes.collect();
-        let durable = flushes.into_iter().filter_map(|(follower, from, is_probe, flush)| {
+        for (follower, from, is_probe, flush) in flushes {
+            let Replica { ref topic, topic_id, number, .. } = *follower.replica;
             if let Some(Err(error)) = flush.map(|flush| wait(on, flush?)) {
                 self.failed(&follower, &error);
-                return None;
+                session.forget(&(topic_id, number));
+                continue;
             }
-            let Replica { topic, topic_id, number, .. } = &*follower.replica;
-            let is_throttled = follower.is_behind && on.throttle.is_for(&image, topic, *number);
-            Some(((*topic_id, *number), PartitionFetch { from, is_probe, is_throttled, follower }))
-        });
-        durable.collect()
+            let is_throttled = follower.is_behind && on.throttle.is_for(&image, topic, number);
+            let fetch = PartitionFetch { from, is_probe, is_throttled, follower };
+            session.set(topic_id, fetch.to_request(), fetch);
+        }
     }
 
     /// Notes how a replica stands when the leader's records are on disk.
@@ -288,15 +330,28 @@ impl Fetcher {
             Some(Ok(Copied::Unusable)) => {
                 self.postpone(fetch, &copying::why_unusable(*epoch, data))
             }
-            Some(Ok(copied)) => self.note(&fetch.follower, |known, round| {
+            Some(Ok(Copied::Some { is_behind })) => self.note(&fetch.follower, |known, round| {
                 (known.backoff, known.warn_at) = (Backoff::new(), None);
-                if let Copied::Some { is_behind } = copied {
-                    (known.round, known.is_behind) = (round, is_behind);
-                } else {
-                    known.is_behind = false;
-                }
+                (known.round, known.is_behind) = (round, is_behind);
             }),
+            Some(Ok(Copied::Nothing)) => self.idle(fetch),
             Some(Err(error)) => self.failed(&fetch.follower, &error),
+        }
+    }
+
+    /// The leader has nothing new for a replica.
+    fn idle(&self, fetch: &PartitionFetch) {
+        let PartitionFetchState { replica, epoch, .. } = &fetch.follower;
+        let id = (replica.topic_id, replica.number);
+        let FetcherState { partitions, active, .. } = &mut *self.state.lock();
+        let known = partitions.get_mut(&id).filter(|known| known.epoch == *epoch);
+        let Some(known) = known.filter(|known| Arc::ptr_eq(&known.replica, replica)) else {
+            return;
+        };
+        (known.backoff, known.warn_at, known.is_behind) = (Backoff::new(), None, false);
+        // The session would keep the throttle for records that come later.
+        if replica.fetch_mode() == FetchMode::Append && !fetch.is_throttled {
+            active.remove(&id);
         }
     }
 
@@ -415,6 +470,24 @@ impl Fetcher {
 }
 
 impl PartitionFetch {
+    fn to_request(&self) -> FetchPartition {
+        let PartitionFetchState { replica, epoch, .. } = &self.follower;
+        let last_epoch = match self.is_probe {
+            // A damaged log may have an epoch that never was, which the leader would refuse for good.
+            true => {
+                replica.log.leader_epoch_at(Offset(self.from.0 - 1)).filter(|last| last.0 <= *epoch)
+            }
+            false => replica.log.leader_epoch(),
+        };
+        FetchPartition::default()
+            .with_partition(replica.number)
+            .with_current_leader_epoch(*epoch)
+            .with_fetch_offset(self.from.0)
+            .with_last_fetched_epoch(last_epoch.map_or(-1, |LeaderEpoch(epoch)| epoch))
+            .with_log_start_offset(replica.log.log_start_offset().0)
+            .with_partition_max_bytes(PARTITION_BYTES_MAX)
+    }
+
     /// Changes the log, unless the replica has had another leader since it was asked for.
     fn change<T>(&self, change: impl FnOnce(&Partition) -> T) -> Option<T> {
         let PartitionFetch { follower, from, .. } = self;
@@ -438,43 +511,16 @@ fn wait<T: Send + 'static>(on: &Replication, pending: Pending<T>) -> loglane::Re
     }
 }
 
-fn request<'a>(on: &Replication, fetch: impl Iterator<Item = &'a PartitionFetch>) -> FetchRequest {
-    let mut fetch: Vec<&PartitionFetch> = fetch.collect();
-    fetch.sort_by_key(|one| {
-        let PartitionFetchState { round, replica, .. } = &one.follower;
-        (*round, replica.topic_id, replica.number)
-    });
-    let partition = |one: &&PartitionFetch| {
-        let PartitionFetchState { replica, epoch, .. } = &one.follower;
-        let last_epoch = match one.is_probe {
-            // A damaged log may have an epoch that never was, which the leader would refuse for good.
-            true => {
-                replica.log.leader_epoch_at(Offset(one.from.0 - 1)).filter(|last| last.0 <= *epoch)
-            }
-            false => replica.log.leader_epoch(),
-        };
-        FetchPartition::default()
-            .with_partition(replica.number)
-            .with_current_leader_epoch(*epoch)
-            .with_fetch_offset(one.from.0)
-            .with_last_fetched_epoch(last_epoch.map_or(-1, |LeaderEpoch(epoch)| epoch))
-            .with_log_start_offset(replica.log.log_start_offset().0)
-            .with_partition_max_bytes(PARTITION_BYTES_MAX)
-    };
-    let id = |one: &PartitionFetch| one.follower.replica.topic_id;
-    let topics = fetch.chunk_by(|a, b| id(a) == id(b)).filter_map(|of_topic| {
-        let partitions = of_topic.iter().map(partition).collect();
-        Some(FetchTopic::default().with_topic_id(id(of_topic.first()?)).with_partitions(partitions))
-    });
+fn request(on: &Replication, session: &mut Session) -> FetchRequest {
     let replica = ReplicaState::default()
         .with_replica_id(on.node.id.into())
         .with_replica_epoch(on.broker_epoch);
-    FetchRequest::default()
+    session
+        .request()
         .with_replica_state(replica)
         .with_max_wait_ms(WAIT_MS)
         .with_min_bytes(1)
         .with_max_bytes(BYTES_MAX)
-        .with_topics(topics.collect())
 }
 
 /// Where the leader's log begins or ends, or the leader's error.

@@ -8,6 +8,7 @@
 //! | file | what |
 //! |---|---|
 //! | `fetcher.rs` | asks one broker for what is new |
+//! | `session.rs` | leaves the partitions in which nothing happens out of its requests |
 //! | `copying.rs` | what a response does to the log of a replica |
 //!
 //! A follower that asks for records from an offset on has promised to keep all before it. So it asks only when these are on its disk.
@@ -16,6 +17,7 @@
 
 mod copying;
 mod fetcher;
+mod session;
 #[cfg(test)]
 mod tests;
 
@@ -84,6 +86,13 @@ impl Fetchers {
         if let Some(leader) = leaders.of_replicas.remove(&id) {
             leaders.forget(leader, &id);
         }
+    }
+
+    /// A replica may have another [`super::replicas::FetchMode`], which its next fetch has to take.
+    pub(crate) fn activate(&self, id: (Uuid, i32)) {
+        let leaders = self.leaders.lock();
+        let fetcher = leaders.of_replicas.get(&id).and_then(|leader| leaders.fetchers.get(leader));
+        fetcher.into_iter().for_each(|fetcher| fetcher.activate(id));
     }
 
     /// Ends the threads.

@@ -165,6 +165,7 @@ impl<'a> Roles<'a> {
         }
         let round = self.watch.round(image, &self.unserved);
         self.due.extend(round.recovered);
+        round.impaired.into_iter().for_each(|key| self.fetchers.activate(key));
         self.note_loss(round.has_unknown_loss || !self.incomplete.is_empty())
     }
 

@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::health::{LogEnd, Recovery};
+use super::health::{FetchMode, LogEnd, Recovery};
 use super::leader_state::IsrProposal;
 use super::replica_metadata::{Leader, ReplicaMetadata};
 use super::{Replica, Replicas};
@@ -66,6 +66,8 @@ enum FaultState {
 pub(super) struct Round {
     /// Topics with a replica that may lead now.
     pub(super) recovered: Vec<Uuid>,
+    /// Replicas that must not go on fetching from their log end.
+    pub(super) impaired: Vec<Key>,
     /// A replica may lack committed records, and the metadata does not say so.
     pub(super) has_unknown_loss: bool,
 }
@@ -156,6 +158,9 @@ impl WatchedReplica {
         let recovery = health.recover(own);
         let (wants_offline, is_healthy) = (health.wants_offline(), health.is_healthy());
         let (is_incomplete, (intact, is_copied)) = (health.is_incomplete(), health.take_intact());
+        if health.fetch_mode() != FetchMode::Append {
+            round.impaired.push((replica.topic_id, replica.number));
+        }
         drop(health);
 
         round.has_unknown_loss |= is_incomplete && !now.is_offline;
