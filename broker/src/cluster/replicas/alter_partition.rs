@@ -28,6 +28,8 @@ pub(super) struct ReplicaContext {
     pub(super) controller: OnceLock<Ask>,
     /// It is there while a request is under way, and gathers the next one. A broker that returns joins thousands of partitions at once.
     pub(super) next: Mutex<Option<PendingIsrs>>,
+    /// The partitions in which something may time out. The next tick looks only at these.
+    pub(super) with_deadlines: Mutex<Vec<(Uuid, i32)>>,
 }
 
 /// What leaders want, by the ids of their topics and their numbers.

@@ -202,16 +202,22 @@ impl LeaderState {
         self.now.isr.contains(&id)
     }
 
-    /// The offset below which no follower at work has records any more.
-    pub(super) fn deleted(&self) -> i64 {
+    /// Whether time or a fenced broker may change something: a follower that may hold the high watermark back lacks records, or a proposal
+    /// is under way, which must not be repeated for a broker that is fenced by then.
+    pub(super) fn is_unsettled(&self, log_end: i64) -> bool {
+        self.asked.is_some() || self.at_work().any(|follower| follower.end != log_end)
+    }
+
+    fn at_work(&self) -> impl Iterator<Item = &FollowerState> {
         let is_at_work = |(id, follower): &(&BrokerId, &FollowerState)| {
             follower.may_join || self.maximal().any(|member| member == *id)
         };
-        self.followers
-            .iter()
-            .filter(is_at_work)
-            .map(|(_, follower)| follower.start)
-            .fold(i64::MAX, i64::min)
+        self.followers.iter().filter(is_at_work).map(|(_, follower)| follower)
+    }
+
+    /// The offset below which no follower at work has records any more.
+    pub(super) fn deleted(&self) -> i64 {
+        self.at_work().map(|follower| follower.start).fold(i64::MAX, i64::min)
     }
 
     /// Chooses the follower from which a consumer is to read this offset: of the near ones that are in sync and have the offset, the one that

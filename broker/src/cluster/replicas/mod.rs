@@ -140,11 +140,12 @@ impl Replicas {
         disk: &Arc<Pool>,
     ) -> Replicas {
         let (image, controller) = (Arc::clone(image), OnceLock::new());
+        let (next, with_deadlines) = Default::default();
         Replicas {
             dirs,
             lag_max: Duration::ZERO,
             defaults: Defaults::default(),
-            context: Arc::new(ReplicaContext { me, image, controller, next: Default::default() }),
+            context: Arc::new(ReplicaContext { me, image, controller, next, with_deadlines }),
             all: RwLock::default(),
             is_sole: false,
             disk: Arc::clone(disk),
@@ -173,8 +174,9 @@ impl Replicas {
     }
 
     fn tick(&self) {
-        let now = runtime::now();
-        self.all().iter().for_each(|replica| replica.tick(now));
+        let (now, due) = (runtime::now(), std::mem::take(&mut *self.context.with_deadlines.lock()));
+        let replicas = due.iter().filter_map(|(topic, number)| self.get(topic, *number));
+        replicas.for_each(|replica| replica.tick(now));
     }
 
     /// This broker, with the epoch of its registration.

@@ -28,6 +28,10 @@ impl Purgatory {
         self.next += 1;
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiters.is_empty()
+    }
+
     /// Takes the requests that wait for this offset or a lower one.
     pub(super) fn take_below(&mut self, reached: i64) -> Vec<Callback> {
         let above = self.waiters.split_off(&(reached, u64::MAX));

@@ -56,6 +56,8 @@ struct ReplicaState {
     deleting: Purgatory,
     /// The controller did not answer, and is to be asked again.
     asks_again: bool,
+    /// It is in [`ReplicaContext::with_deadlines`].
+    is_listed: bool,
 }
 
 impl ReplicaState {
@@ -318,6 +320,7 @@ impl Replica {
     pub(super) fn tick(self: &Arc<Replica>, now: Instant) {
         let mut state = self.state();
         let mut effects = Effects::default();
+        state.is_listed = false;
         if let Role::Leading(leading) = &mut state.role {
             self.know_brokers(leading);
         }
@@ -375,7 +378,9 @@ impl Replica {
 
     /// Advances the high watermark, completes waiting requests, and proposes a new ISR.
     fn settle(&self, state: &mut ReplicaState, effects: &mut Effects) {
-        let ReplicaState { role: Role::Leading(leading), waiting, deleting, .. } = state else {
+        let ReplicaState { role: Role::Leading(leading), waiting, deleting, asks_again, is_listed } =
+            state
+        else {
             return;
         };
         let now = runtime::now();
@@ -406,7 +411,15 @@ impl Replica {
             effects.high_watermark = Some(leading.high_watermark());
         }
         effects.answer(deleting.take_below(leading.deleted()), Ok(()));
-        effects.wanted = leading.ask(self.log.log_end_offset().0, now);
+        let log_end = self.log.log_end_offset().0;
+        effects.wanted = leading.ask(log_end, now);
+        let has_deadline = *asks_again
+            || !waiting.is_empty()
+            || !deleting.is_empty()
+            || leading.is_unsettled(log_end);
+        if has_deadline && !std::mem::replace(is_listed, true) {
+            self.context.with_deadlines.lock().push((self.topic_id, self.number));
+        }
         debug_assert!(leading.is_in_isr(self.context.me.0), "the leader is not in its ISR");
     }
 

@@ -42,6 +42,7 @@ fn cluster() -> Cluster {
         image: Arc::default(),
         controller,
         next: Default::default(),
+        with_deadlines: Default::default(),
     };
     let (name, id) = (TopicName("t".to_owned().into()), log.topic_id().unwrap());
     let home = Dir::new(id, &Arc::new(engine), false);
@@ -215,7 +216,8 @@ fn deadlines_pass_without_the_thread_that_gives_roles() {
     let replica = &cluster.replica;
     let threads = crate::threads::Threads::new(|why| unreachable!("{why}"));
     let (disk, timers) = (Arc::new(Pool::new(&threads)), Jobs::new(&threads, "timers").unwrap());
-    let replicas = Arc::new(Replicas::empty(Vec::new(), (ME, 10), &Arc::default(), &disk));
+    let empty = Replicas::empty(Vec::new(), (ME, 10), &Arc::default(), &disk);
+    let replicas = Arc::new(Replicas { context: Arc::clone(&replica.context), ..empty });
     insert(&mut replicas.all.write(), Arc::clone(replica));
     replica.lead(assignment(3, 1, &[ME, OTHER])).unwrap();
     let (tell, told) = channel();
@@ -271,4 +273,22 @@ fn a_follower_with_records_in_a_gap_of_compaction_diverges_unless_it_names_no_ep
     assert!(replica.may_diverge_in_gap(OTHER, 1) && !replica.may_diverge_in_gap(OTHER, -1));
     assert_eq!(replica.diverges_in_gap(3, 1).unwrap(), Some((1, 1)));
     assert_eq!(replica.diverges_in_gap(1, 1).unwrap(), None);
+}
+
+#[test]
+fn a_leader_is_ticked_only_while_something_may_time_out() {
+    let cluster = cluster();
+    let replica = &cluster.replica;
+    let is_listed_after_tick = || {
+        replica.context.with_deadlines.lock().clear();
+        replica.tick(runtime::now());
+        !replica.context.with_deadlines.lock().is_empty()
+    };
+    replica.lead(assignment(3, 1, &[ME, OTHER])).unwrap();
+    assert!(is_listed_after_tick(), "the follower has not fetched");
+    replica.fetched(OTHER, 20, 0, 0).unwrap();
+    assert!(!is_listed_after_tick());
+    let until = runtime::now() + Duration::from_secs(3600);
+    replica.when_deleted(1, until, Box::new(|_| ()));
+    assert!(!replica.context.with_deadlines.lock().is_empty() && is_listed_after_tick());
 }
