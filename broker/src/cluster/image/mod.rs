@@ -79,6 +79,13 @@ impl Image {
         self.nodes.get(&leader).filter(|node| !node.is_fenced).map(|_| leader)
     }
 
+    /// Whether both have the same topics, brokers and settings. Controllers write a record twice a second that changes nothing.
+    pub(crate) fn is_same_as(&self, other: &Image) -> bool {
+        self.topics.is_same_as(&other.topics)
+            && Arc::ptr_eq(&self.nodes, &other.nodes)
+            && Arc::ptr_eq(&self.policies, &other.policies)
+    }
+
     /// Takes over what a record says.
     fn apply(&mut self, record: MetadataRecord) -> Result<(), Fault> {
         use MetadataRecord as M;

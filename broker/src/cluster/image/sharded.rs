@@ -30,6 +30,11 @@ impl<K: Borrow<[u8]> + Ord + Clone, V: Clone> Sharded<K, V> {
         self.0.get(shard_of(key))?.get(key)
     }
 
+    /// Whether both are copies of one map that neither has changed.
+    pub(super) fn is_same_as(&self, other: &Sharded<K, V>) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// All values, in no useful order.
     pub(super) fn values(&self) -> impl Iterator<Item = &V> {
         self.0.iter().flat_map(|shard| shard.values())

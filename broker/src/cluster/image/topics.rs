@@ -67,6 +67,11 @@ impl Topics {
         self.by_id(&topic.id).is_some_and(|other| Arc::ptr_eq(other, topic))
     }
 
+    /// Whether no topic and no partition has changed between both.
+    pub(crate) fn is_same_as(&self, other: &Topics) -> bool {
+        self.by_id.is_same_as(&other.by_id)
+    }
+
     /// The topics that a later image no longer has.
     pub(crate) fn deleted_in(&self, later: &Topics) -> Vec<TopicName> {
         if self.version == later.version {

@@ -48,8 +48,11 @@ impl Replicas {
             let image = self.context.image.wait_beyond(seen, pause);
             if image.end_offset > seen || roles.is_due() {
                 seen = image.end_offset;
-                roles.apply(&image)?;
-                self.version.fetch_add(1, Ordering::Release);
+                if roles.is_due() || !roles.has_applied(&image) {
+                    roles.apply(&image)?;
+                    self.version.fetch_add(1, Ordering::Release);
+                }
+                roles.logs.settle();
                 applied(&image);
                 // Nobody is to wait for a follower whose broker has been fenced.
                 self.tick();
@@ -109,6 +112,10 @@ impl<'a> Roles<'a> {
         !self.failed.is_empty() || self.has_recovered()
     }
 
+    fn has_applied(&self, image: &Image) -> bool {
+        self.before.as_ref().is_some_and(|before| before.is_same_as(image))
+    }
+
     /// Whether a replica may lead now, and does not yet.
     fn has_recovered(&self) -> bool {
         !self.due.is_empty()
@@ -144,7 +151,6 @@ impl<'a> Roles<'a> {
                 Err(_) => {}
             }
         }
-        self.logs.settle();
         Ok(())
     }
 
