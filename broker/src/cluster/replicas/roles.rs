@@ -14,6 +14,7 @@ use crate::cluster::image::{Partition, Topic};
 use crate::cluster::{Dir, Fault, Image, LastRun, Shutdown};
 use crate::collections::{HashMap, HashSet};
 use crate::configs::{Defaults, bring_in_line, min_in_sync};
+use crate::runtime;
 use loglane::{Error, Uuid};
 use loglane_protocol::messages::BrokerId;
 use std::sync::Arc;
@@ -24,6 +25,9 @@ const TIERED: &str = "remote.storage.enable";
 
 /// Replicas are checked for faults this often when the metadata does not change.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Replicas are opened for at least so long before newer metadata interrupts that.
+const OPENING_TIME_MIN: Duration = Duration::from_millis(50);
 
 impl Replicas {
     /// Gives replicas their roles until the member ends. The image has to be whole: what it does not have is not part of the cluster.
@@ -44,7 +48,7 @@ impl Replicas {
         let dir_assignments = DirAssignments::new(self.me(), assign);
         let (mut roles, mut seen) = (Roles::new(self, fetchers, dir_assignments, last_run), -1);
         while !end.is_set() {
-            let pause = if roles.has_recovered() { Duration::ZERO } else { POLL_INTERVAL };
+            let pause = if roles.has_due_topics() { Duration::ZERO } else { POLL_INTERVAL };
             let image = self.context.image.wait_beyond(seen, pause);
             if image.end_offset > seen || roles.is_due() {
                 seen = image.end_offset;
@@ -58,7 +62,7 @@ impl Replicas {
                 self.tick();
             }
             roles.watch(&image)?;
-            if !roles.has_recovered() {
+            if !roles.has_due_topics() {
                 self.has_applied.store(true, Ordering::Release);
             }
         }
@@ -109,21 +113,21 @@ impl<'a> Roles<'a> {
 
     /// Whether something is to be done without new metadata.
     fn is_due(&self) -> bool {
-        !self.failed.is_empty() || self.has_recovered()
+        !self.failed.is_empty() || self.has_due_topics()
     }
 
     fn has_applied(&self, image: &Image) -> bool {
         self.before.as_ref().is_some_and(|before| before.is_same_as(image))
     }
 
-    /// Whether a replica may lead now, and does not yet.
-    fn has_recovered(&self) -> bool {
+    /// Whether a replica may lead now and does not yet, or replicas are left to be opened.
+    fn has_due_topics(&self) -> bool {
         !self.due.is_empty()
     }
 
     fn apply(&mut self, image: &Arc<Image>) -> Result<(), Fault> {
         let before = self.before.replace(Arc::clone(image));
-        let me = self.replicas.me().0;
+        let (me, is_first) = (self.replicas.me().0, before.is_none());
         match &before {
             Some(before) => self.remove(before, image),
             None => {
@@ -135,23 +139,48 @@ impl<'a> Roles<'a> {
         let same_policies = before.filter(|before| Arc::ptr_eq(&before.policies, &image.policies));
         let defaults = self.replicas.defaults.changed(image.policies.of_broker(me.0));
         let due = std::mem::take(&mut self.due);
-        for topic in image.topics.shared() {
+        let is_changed = |topic: &&Arc<Topic>| {
             let is_same = same_policies.as_ref().is_some_and(|before| before.topics.shares(topic));
-            if is_same && !self.failed.contains(&topic.id) && !due.contains(&topic.id) {
-                continue;
-            }
-            match self.apply_topic(image, topic, &defaults) {
-                Ok(()) => {
-                    self.failed.remove(&topic.id);
-                }
-                Err(error) if self.failed.insert(topic.id) => {
-                    let topic = topic.name.as_str();
-                    tracing::error!(topic, %error, "cannot open a replica or give it its role; retrying");
-                }
-                Err(_) => {}
+            !is_same || self.failed.contains(&topic.id) || due.contains(&topic.id)
+        };
+        let mut left: Vec<_> = image.topics.shared().filter(is_changed).collect();
+        // A new log takes several syncs, so the replicas that are open get their roles first, and again whenever topics change meanwhile.
+        left.retain(|topic| !self.try_topic(image, topic, &defaults, &|| false));
+        let (published, began) = (&self.replicas.context.image, runtime::now());
+        let may_open = || {
+            // At the start all are opened, or the log of a replica that the next image takes away would stay, and might be used again.
+            is_first
+                || runtime::since(began) < OPENING_TIME_MIN
+                || published.read(|latest| latest.topics.is_same_as(&image.topics))
+        };
+        // Those that fail again and again must not use up the time of the others.
+        left.sort_by_key(|topic| self.failed.contains(&topic.id));
+        for topic in left {
+            if !may_open() || !self.try_topic(image, topic, &defaults, &may_open) {
+                self.due.insert(topic.id);
             }
         }
         Ok(())
+    }
+
+    /// Applies a topic, and notes whether that has failed. False if replicas are left that were not to be opened.
+    fn try_topic(
+        &mut self,
+        image: &Image,
+        topic: &Topic,
+        defaults: &Defaults,
+        may_open: &dyn Fn() -> bool,
+    ) -> bool {
+        let (result, is_complete) = self.apply_topic(image, topic, defaults, may_open);
+        match result {
+            Ok(()) if is_complete => _ = self.failed.remove(&topic.id),
+            Err(error) if self.failed.insert(topic.id) => {
+                let topic = topic.name.as_str();
+                tracing::error!(topic, %error, "cannot open a replica or give it its role; retrying");
+            }
+            Ok(()) | Err(_) => {}
+        }
+        is_complete
     }
 
     /// Looks after the replicas that have a fault.
@@ -235,21 +264,26 @@ impl<'a> Roles<'a> {
         image: &Image,
         topic: &Topic,
         defaults: &Defaults,
-    ) -> loglane::Result<()> {
+        may_open: &dyn Fn() -> bool,
+    ) -> (loglane::Result<()>, bool) {
         let me = self.replicas.me().0;
         let mut here = topic.partitions.iter().filter(|(_, one)| is_on(one, me)).peekable();
         if here.peek().is_none() {
-            return Ok(());
+            return (Ok(()), true);
         }
         let own = image.policies.of_topic(&topic.name);
         let is_tiered = own.get(TIERED).is_some_and(|on| on.trim().eq_ignore_ascii_case("true"));
         let min_isr = min_in_sync(defaults, own);
-        let mut result = Ok(());
+        let (mut result, mut is_complete) = (Ok(()), true);
         let (mut open, mut used) = (Vec::new(), HashSet::default());
         for (number, partition) in here {
             if is_tiered {
                 self.refuse_tiered(topic, *number);
                 used.extend(self.logs.dirs_of(&topic.name, *number).iter().map(|dir| dir.id));
+                continue;
+            }
+            if self.replicas.get(&topic.id, *number).is_none() && !may_open() {
+                is_complete = false;
                 continue;
             }
             match self.open(image, topic, *number, partition) {
@@ -268,7 +302,7 @@ impl<'a> Roles<'a> {
         for (replica, partition) in open {
             result = result.and(self.give_role(&replica, partition, min_isr, me));
         }
-        result
+        (result, is_complete)
     }
 
     /// A leader without the remote store would report its local start as the log start, and the next leader would delete the remote
