@@ -98,12 +98,22 @@ impl Epochs {
 }
 
 impl Log {
-    /// Notes that an epoch begins at the log end, before it has a record. Gives the log end.
+    /// Notes that an epoch begins at the log end, before it has a record. Gives the log end. The file gets the epoch just before its first
+    /// batch, so that an election in thousands of idle partitions writes nothing.
     pub(crate) fn begin_epoch(&mut self, epoch: i32) -> Result<i64> {
         self.check_usable()?;
         self.check_cut()?;
         let (epoch, end) = (self.leader_epoch(Some(epoch))?, self.next_offset());
-        self.assign_epoch(epoch, end)?;
+        if self.epochs.latest() == Some(epoch) {
+            return Ok(end);
+        }
+        if self.epochs.entries().is_empty() {
+            self.assign_epoch(epoch, end)?;
+        } else if self.epochs.assign(epoch, end) {
+            (self.epochs_in_doubt, self.epochs_due, self.lookahead) = (true, true, None);
+            self.shared.epochs.store(Arc::new(self.epochs.clone()));
+            self.shared.leader_epoch.raise(epoch);
+        }
         Ok(end)
     }
 

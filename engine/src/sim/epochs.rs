@@ -81,5 +81,36 @@ fn a_record_keeps_its_epoch_whichever_call_fails_of_a_new_epoch_and_of_its_trunc
             break;
         }
     }
-    assert!(failed > 6, "{failed} changes failed");
+    assert!(failed > 3, "{failed} changes failed");
+}
+
+#[test]
+fn an_election_writes_nothing_and_no_record_of_its_epoch_is_stored_before_the_epoch() {
+    let (mut failed, mut is_over) = (0, false);
+    for at in 0.. {
+        let world = SimWorld::new(at);
+        world.make_dir_all(DIR);
+        let running = engine(&world);
+        let partition = running.create_topic("t", 1).unwrap().remove(0);
+        let append =
+            || partition.append_records([(&b"k"[..], &b"v"[..])], AppendOptions::durable());
+        partition.begin_epoch(LeaderEpoch(3)).and_then(|_| append()).unwrap();
+        let ios = world.ios();
+        assert_eq!(partition.begin_epoch(LeaderEpoch(5)).unwrap(), Offset(1));
+        assert_eq!(world.ios(), ios);
+        world.fail_at(ios + at, libc::ENOSPC);
+        failed += u32::from(append().is_err());
+        is_over |= world.ios() <= ios + at;
+        world.clear_faults();
+        world.crash(CrashKind::Process);
+        drop((partition, running));
+        let partition = engine(&world).partition("t", 0).unwrap();
+        let records = usize::try_from(partition.log_end_offset().0).unwrap();
+        let epochs = [(LeaderEpoch(3), Offset(0)), (LeaderEpoch(5), Offset(1))];
+        assert_eq!(partition.leader_epochs(), epochs[..records], "call {at} failed");
+        if is_over {
+            break;
+        }
+    }
+    assert!(failed > 3, "{failed} appends failed");
 }
