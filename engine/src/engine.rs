@@ -76,7 +76,7 @@ mod stored;
 mod waits;
 
 pub(crate) use opening::as_hosted;
-pub use poll::Polled;
+pub use poll::{Polled, Poller};
 pub use retention_round::Round as RetentionRound;
 pub(crate) use stored::StoredOffsets;
 

@@ -132,7 +132,7 @@ pub use config::{
 #[cfg(feature = "fault-injection")]
 #[doc(hidden)]
 pub use engine::simulation;
-pub use engine::{Engine, EngineStat, Polled, RetentionRound};
+pub use engine::{Engine, EngineStat, Polled, Poller, RetentionRound};
 pub use error::{CODES, Error, ProducerFault, Result};
 pub use events::{Event, EventKind, EventsRead};
 pub use format::NewRecord;

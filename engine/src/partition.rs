@@ -369,6 +369,12 @@ impl Partition {
         self.peek(|log| Offset(log.offsets.durable()), |d| d.stat.durable_offset)
     }
 
+    /// The number of the shard that writes it. It stays the same until the engine is closed.
+    #[must_use]
+    pub fn shard(&self) -> usize {
+        self.inner.shard.number
+    }
+
     /// Moves the high watermark up, at most to the log end offset. Returns where it is now. For
     /// partitions whose [`crate::HighWatermark`] is set by the host.
     pub fn set_high_watermark(&self, offset: Offset) -> Offset {

@@ -6,6 +6,8 @@
 //!           └── its own epoll: poll_fd readable, or the time that poll said is over ◀┘
 //! ```
 //!
+//! A host with an event loop for each core gives each loop a [`Poller`], which runs a part of the shards and wakes for no others.
+//!
 //! A host that also serves others asks for a housekeeping thread ([`crate::EngineOptions::chores_thread`]). Then a poll runs the shards
 //! alone, and leaves a shard out that another thread runs while it waits for an answer.
 //!
@@ -19,8 +21,11 @@ use super::{Core, Engine};
 use crate::error::{Error, Result};
 use crate::io::Waker;
 use crate::schedule::Schedule;
+use crate::shard::ShardHandle;
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
+use rustix::io::Errno;
+use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
@@ -28,8 +33,8 @@ use std::time::Duration;
 
 /// A host polls at least this often, for the timers.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The event of the host's own waker; shards have their numbers.
-const WAKER: u64 = u64::MAX;
+/// Marks the event of a shard's waker in [`Host::wakers`]. The rest is the shard's number.
+const WAKER: u64 = 1 << 63;
 /// The most events that one call of epoll returns.
 const WOKEN_MAX: usize = 32;
 
@@ -44,50 +49,150 @@ pub struct Polled {
 
 /// What a host that runs the engine needs.
 pub(super) struct Host {
-    /// Readable when one of the shards, or `waker`, has something to do.
+    all: PollSet,
+    /// Each asks for another poll of its shard. The first one also says that a timer is due earlier.
+    wakers: Vec<Arc<Waker>>,
+}
+
+/// Shards that are polled together.
+struct PollSet {
+    /// Readable when one of them has something to do.
     epoll: OwnedFd,
-    waker: Arc<Waker>,
+    shards: Vec<usize>,
+}
+
+/// Runs a part of the shards of an engine for one event loop of its host. See [`Engine::poller`].
+pub struct Poller {
+    engine: Arc<Engine>,
+    set: PollSet,
 }
 
 impl Host {
     pub(super) fn new(core: &Arc<Core>) -> Result<Host> {
-        let failed = |e: std::io::Error| Error::io("set up a poll of", &core.config.dir, e);
-        let waker = Arc::new(Waker::new().map_err(failed)?);
-        let epoll = epoll::create(CreateFlags::CLOEXEC).map_err(|e| failed(e.into()))?;
-        let watch = |fd: BorrowedFd<'_>, number: u64| {
-            let added = epoll::add(&epoll, fd, EventData::new_u64(number), EventFlags::IN);
-            added.map_err(|e| failed(e.into()))
-        };
-        watch(waker.as_fd(), WAKER)?;
-        for (shard, number) in core.shards.iter().zip(0..) {
-            watch(shard.wake_fd(), number)?;
-        }
-        for schedule in core.polled() {
-            let waker = Arc::clone(&waker);
+        let wakers: io::Result<Vec<_>> =
+            core.shards.iter().map(|_| Waker::new().map(Arc::new)).collect();
+        let wakers = wakers.map_err(|e| Error::io("set up a poll of", &core.config.dir, e))?;
+        let all = PollSet::new(core, &wakers, (0..wakers.len()).collect(), EventFlags::IN)?;
+        for (schedule, waker) in core.polled().zip(wakers.iter().take(1).cycle().cloned()) {
             schedule.on_earlier(move || waker.wake());
         }
         if core.more.chores_thread {
-            for shard in &core.shards {
-                let waker = Arc::clone(&waker);
+            for (shard, waker) in core.shards.iter().zip(wakers.iter().cloned()) {
                 shard.poll_beside_drivers(move || waker.wake());
             }
         }
-        Ok(Host { epoll, waker })
+        Ok(Host { all, wakers })
+    }
+}
+
+impl PollSet {
+    /// `flags` are those for the descriptors of the shards.
+    fn new(
+        core: &Core,
+        wakers: &[Arc<Waker>],
+        shards: Vec<usize>,
+        flags: EventFlags,
+    ) -> Result<PollSet> {
+        let failed = |e: Errno| Error::io("set up a poll of", &core.config.dir, e.into());
+        let epoll = epoll::create(CreateFlags::CLOEXEC).map_err(failed)?;
+        for (number, (shard, waker)) in core.shards.iter().zip(wakers).enumerate() {
+            if shards.contains(&number) {
+                let event = |mark: u64| EventData::new_u64(number as u64 | mark);
+                epoll::add(&epoll, shard.wake_fd(), event(0), flags).map_err(failed)?;
+                epoll::add(&epoll, waker, event(WAKER), EventFlags::IN).map_err(failed)?;
+            }
+        }
+        Ok(PollSet { epoll, shards })
+    }
+
+    fn of<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = (usize, &'a Arc<ShardHandle>)> {
+        self.shards.iter().filter_map(|number| Some((*number, core.shards.get(*number)?)))
     }
 
     /// Which shards were woken. Those that do not fit are readable the next time.
-    fn woken(&self) -> Vec<u64> {
+    fn woken(&self, wakers: &[Arc<Waker>]) -> Vec<usize> {
         let mut events = [const { MaybeUninit::<Event>::uninit() }; WOKEN_MAX];
         let now = Timespec { tv_sec: 0, tv_nsec: 0 };
         // A signal has interrupted the call, and they stay readable.
         let Ok((events, _)) = epoll::wait(&self.epoll, &mut events[..], Some(&now)) else {
             return Vec::new();
         };
-        let woken: Vec<u64> = events.iter().map(|event| event.data.u64()).collect();
-        if woken.contains(&WAKER) {
-            self.waker.drain();
+        let shard_of = |event: &Event| {
+            let number = usize::try_from(event.data.u64() & !WAKER).ok()?;
+            if event.data.u64() & WAKER != 0 {
+                wakers.get(number)?.drain();
+            }
+            Some(number)
+        };
+        events.iter().filter_map(shard_of).collect()
+    }
+
+    /// Runs the shards, and with the first one the timers.
+    fn poll(&self, engine: &Engine, is_readable: bool, budget: Duration) -> Result<Polled> {
+        let core = &engine.core;
+        core.id.check("a poll")?;
+        let host = engine.host()?;
+        let clock = &core.config.clock;
+        let until = clock.monotonic().saturating_add(budget);
+        let mut woken = if is_readable { self.woken(&host.wakers) } else { Vec::new() };
+        loop {
+            let mut busy = false;
+            for (number, shard) in self.of(core) {
+                busy |= shard.turn(woken.contains(&number));
+            }
+            woken.clear();
+            let work = |job| core.work(job);
+            let schedules = core.polled().filter(|_| self.shards.first() == Some(&0));
+            let next = schedules.filter_map(|schedule| schedule.run_due(&work)).min();
+            let now = clock.monotonic();
+            let within = next.map(|next| next.saturating_sub(now));
+            let within = within.map_or(POLL_INTERVAL, |within| within.min(POLL_INTERVAL));
+            // Both looks: a shard that rests is woken by what comes.
+            let rests = self.of(core).fold(true, |all, (_, shard)| all & shard.rest());
+            if !busy && rests && !within.is_zero() {
+                return Ok(Polled { more: false, within });
+            }
+            if now >= until {
+                return Ok(Polled { more: true, within: Duration::ZERO });
+            }
         }
-        woken
+    }
+
+    fn will_poll(&self, core: &Core) {
+        self.of(core).for_each(|(_, shard)| shard.expects_turn());
+    }
+}
+
+impl Poller {
+    /// As [`Engine::poll`], for its own shards. `is_readable` says whether [`Poller::fd`] was reported since the last call.
+    ///
+    /// # Errors
+    /// As [`Engine::poll`].
+    pub fn poll(&mut self, is_readable: bool, budget: Duration) -> Result<Polled> {
+        self.set.poll(&self.engine, is_readable, budget)
+    }
+
+    /// As [`Engine::will_poll`], for its own shards.
+    pub fn will_poll(&self) {
+        self.set.will_poll(&self.engine.core);
+    }
+
+    /// As [`Engine::poll_fd`], for its own shards.
+    #[must_use]
+    pub fn fd(&self) -> BorrowedFd<'_> {
+        self.set.epoll.as_fd()
+    }
+
+    /// The numbers of its shards, as [`crate::Partition::shard`] gives them.
+    #[must_use]
+    pub fn shards(&self) -> &[usize] {
+        &self.set.shards
+    }
+}
+
+impl std::fmt::Debug for Poller {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Poller").field("shards", &self.set.shards).finish_non_exhaustive()
     }
 }
 
@@ -100,32 +205,26 @@ impl Engine {
     /// [`Error::Config`] for an engine with threads of its own, [`Error::Closed`].
     pub fn poll(&self, budget: Duration) -> Result<Polled> {
         self.core.id.check("a poll")?;
+        self.host()?.all.poll(self, true, budget)
+    }
+
+    /// Divides the work of [`Engine::poll`] among `count` event loops, and returns the part of one: the shards whose number leaves the
+    /// remainder `index`. The first part has the timers too. A host polls each part from one loop, and does not call [`Engine::poll`] then.
+    ///
+    /// An append is cheapest on the loop that runs the shard of its partition.
+    ///
+    /// # Errors
+    /// As [`Engine::poll`]; [`Error::Config`] unless `index` is below `count`; [`Error::Io`] if no descriptor is left.
+    pub fn poller(self: &Arc<Engine>, index: usize, count: usize) -> Result<Poller> {
         let host = self.host()?;
-        let core = &self.core;
-        let clock = &core.config.clock;
-        let until = clock.monotonic().saturating_add(budget);
-        let mut woken = host.woken();
-        loop {
-            let mut busy = false;
-            for (shard, number) in core.shards.iter().zip(0..) {
-                busy |= shard.turn(woken.contains(&number));
-            }
-            woken.clear();
-            let work = |job| core.work(job);
-            let next = core.polled().filter_map(|schedule| schedule.run_due(&work)).min();
-            let now = clock.monotonic();
-            let within = next.map(|next| next.saturating_sub(now));
-            let within = within.map_or(POLL_INTERVAL, |within| within.min(POLL_INTERVAL));
-            // Both looks: a shard that rests is woken by what comes.
-            let rests =
-                core.shards.iter().map(|shard| shard.rest()).fold(true, |all, one| all & one);
-            if !busy && rests && !within.is_zero() {
-                return Ok(Polled { more: false, within });
-            }
-            if now >= until {
-                return Ok(Polled { more: true, within: Duration::ZERO });
-            }
+        if index >= count {
+            let reason = format!("there is no poller {index} among {count}");
+            return Err(Error::Config { key: "host_driven", reason });
         }
+        let shards = (index..self.core.shards.len()).step_by(count).collect();
+        // A shard stays readable while a thread that waits runs it, and a level-triggered loop would spin for so long.
+        let set = PollSet::new(&self.core, &host.wakers, shards, EventFlags::IN | EventFlags::ET)?;
+        Ok(Poller { engine: Arc::clone(self), set })
     }
 
     /// This thread polls after what it does now. What it hands the engine until then wakes no other thread, which
@@ -134,8 +233,7 @@ impl Engine {
     /// # Errors
     /// As [`Engine::poll`].
     pub fn will_poll(&self) -> Result<()> {
-        self.host()?;
-        self.core.shards.iter().for_each(|shard| shard.expects_turn());
+        self.host()?.all.will_poll(&self.core);
         Ok(())
     }
 
@@ -145,7 +243,7 @@ impl Engine {
     /// # Errors
     /// As [`Engine::poll`].
     pub fn poll_fd(&self) -> Result<BorrowedFd<'_>> {
-        Ok(self.host()?.epoll.as_fd())
+        Ok(self.host()?.all.epoll.as_fd())
     }
 
     /// True if its host runs it.
@@ -383,6 +481,33 @@ mod tests {
             assert!(done.remove(0).result.is_ok());
         });
         engine.close().unwrap();
+    }
+
+    #[test]
+    fn a_poller_wakes_for_its_own_shards_and_runs_no_others() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = EngineOptions::from(config(dir.path(), BackendChoice::Auto));
+        let engine = Arc::new(Engine::open_with(options.chores_thread(true)).unwrap());
+        let partitions = engine.create_topic("t", 2).unwrap();
+        let mut pollers = [0, 1, 2].map(|index| engine.poller(index, 3).unwrap());
+        assert_eq!(pollers.each_ref().map(Poller::shards), [&[0][..], &[1], &[]]);
+        let wait = |poller: &Poller, seconds| {
+            let (fd, time) = (poller.fd(), Timespec { tv_sec: seconds, tv_nsec: 0 });
+            rustix::event::poll(&mut [PollFd::new(&fd, PollFlags::IN)], Some(&time)).unwrap() > 0
+        };
+        let settle = |poller: &mut Poller| while poller.poll(true, Duration::ZERO).unwrap().more {};
+        pollers.iter_mut().for_each(settle);
+        let second = partitions.iter().find(|partition| partition.shard() == 1).unwrap();
+        let append = second.start_append(batch(), AppendOptions::durable()).unwrap();
+        settle(&mut pollers[0]);
+        assert!(!wait(&pollers[2], 0) && second.log_end_offset() == Offset(0));
+        while !append.is_ready() {
+            assert!(wait(&pollers[1], 30), "the poller sleeps over its work");
+            settle(&mut pollers[1]);
+        }
+        assert_eq!(second.durable_offset(), Offset(1));
+        assert!(matches!(engine.poller(3, 3), Err(Error::Config { .. })));
+        engine.shut_down().unwrap();
     }
 
     #[test]

@@ -146,6 +146,7 @@ pub(crate) struct AppendReply {
 
 /// The handle through which other threads send requests to a shard.
 pub(crate) struct ShardHandle {
+    pub(crate) number: usize,
     pub(crate) engine: EngineId,
     sender: Sender<Message>,
     waker: Arc<Waker>,
@@ -444,12 +445,14 @@ pub(crate) fn build(setup: Setup) -> ShardHandle {
     let inflight_bytes = Arc::new(AtomicU64::new(0));
     let spent = Arc::new(RecycleBin::default());
     let gauges = Arc::new(Gauges::default());
+    let number = setup.number as usize;
     let (engine, state) = (setup.engine, Arc::clone(&setup.state));
     let (inflight_bytes_max, max) = (setup.inflight_bytes_max, setup.outstanding_max);
     let outstanding = Arc::clone(&setup.outstanding);
     let (bytes, used, told) =
         (Arc::clone(&inflight_bytes), Arc::clone(&spent), Arc::clone(&gauges));
     ShardHandle {
+        number,
         engine,
         sender,
         waker,
