@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use crate::cluster::Replica;
 use crate::context::Context;
 use crate::endpoint::Endpoint;
 use crate::groups::Groups;
@@ -37,6 +38,11 @@ impl Deref for Broker {
 }
 
 impl Broker {
+    /// The shard that writes a replica, if an event loop runs it. Those of further directories have threads of their own.
+    pub(crate) fn shard_of(&self, replica: &Replica) -> Option<usize> {
+        Arc::ptr_eq(&replica.dir.engine, &self.engine).then(|| replica.log.shard())
+    }
+
     /// Tells the coordinators that a topic is deleted.
     pub(crate) fn topic_deleted(&self, name: &TopicName) {
         self.groups.topic_deleted(name);

@@ -338,7 +338,10 @@ fn open_engine(
 ) -> Result<Arc<Engine>, Error> {
     let mut config = Config::new(dir);
     config.host_driven = dir == options.dir;
-    config.shards = options.threads;
+    // Half of what a produced byte costs is the socket's, which other loops can take over. Fewer journals flush the disk less often.
+    config.shards = options.threads.div_ceil(2);
+    config.inflight_bytes_max *= 2;
+    config.mailbox_requests_max *= 2;
     config.open_files_max = Some(files);
     config.clock = Arc::clone(clock);
     config.scrub_bytes_per_s = options.scrub_bytes_per_s();

@@ -283,3 +283,20 @@ fn clients_wait_for_a_place_and_an_address_has_its_share() {
     assert!(first.is_ended() && is_served(&mut Client::new(&server)));
     server.stop().unwrap();
 }
+
+#[test]
+fn a_producer_that_moves_to_the_loop_of_its_shard_has_its_pipelined_requests_answered_in_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = start(dir.path(), |options| options.threads = 4);
+    Client::new(&server).make_topic("t");
+    // Connections are accepted round-robin, so three of these begin on other loops.
+    for round in 0..4 {
+        let mut producer = Client::new(&server);
+        let request = produce("t", batch(&["a"]));
+        (0..200).for_each(|_| producer.send(&request, 9));
+        for number in 0..200 {
+            let response = producer.receive::<ProduceRequest>(9);
+            assert_eq!(produced(&response), (0, round * 200 + number));
+        }
+    }
+}

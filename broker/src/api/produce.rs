@@ -101,6 +101,10 @@ pub(super) fn handle(broker: &Arc<Broker>, from: Request<ProduceRequest>) {
                 },
                 Err(code) => Err(**code),
             };
+            if let Some(shard) = replica.as_ref().ok().and_then(|replica| broker.shard_of(replica))
+            {
+                client.affinity.note(shard, whole.len() as u64);
+            }
             append_or_defer(broker, &pending_produce, place, data, replica, &mut of_transaction);
         }
     }

@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::balancer::Affinity;
 use crate::endpoint::Endpoint;
 use crate::security::{Login, host_of};
 use std::net::SocketAddr;
@@ -17,13 +18,16 @@ pub(crate) struct Client<S> {
     pub(crate) login: Login,
     /// What the handler remembers of this client from one request to the next.
     pub(crate) sessions: S,
+    /// Handlers note here which shards the client uses.
+    pub(crate) affinity: Affinity,
     is_gone: AtomicBool,
 }
 
 impl<S: Default> Client<S> {
     pub(super) fn new(address: SocketAddr, endpoint: Arc<Endpoint>) -> Client<S> {
         let (host, login) = (host_of(address).into(), Login::new(&endpoint.security));
-        Client { host, endpoint, login, sessions: S::default(), is_gone: AtomicBool::new(false) }
+        let (sessions, affinity, is_gone) = Default::default();
+        Client { host, endpoint, login, sessions, affinity, is_gone }
     }
 }
 

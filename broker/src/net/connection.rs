@@ -3,6 +3,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::balancer::{Balancer, Loads, Placement};
 use super::connection_quotas::ConnectionPermit;
 use super::idle::IdleTracker;
 use super::input::{Input, ReadLimits, ReadOutcome};
@@ -12,6 +13,7 @@ use super::stream::Stream;
 use super::{Client, Handler, Memory, Outbox, Responder, Response, Shared};
 use std::collections::VecDeque;
 use std::io;
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -32,8 +34,6 @@ pub(super) struct Connection<H: Handler> {
     is_writable: bool,
     /// One slot for each request in flight, in order.
     answers: VecDeque<Slot>,
-    /// How many of them are appends without an answer.
-    appends: usize,
     /// How many requests the client has sent so far.
     requests: u64,
     /// How many pauses are not over yet.
@@ -45,6 +45,9 @@ pub(super) struct Connection<H: Handler> {
     /// The connection is in a queue of connections that wait for memory.
     awaits_memory: bool,
     progress: IdleTracker,
+    placement: Placement,
+    /// The loop that it moves to. It starts no request until then, since responses go to the loop that has started theirs.
+    moves_to: Option<usize>,
     /// The permit must be released only after the socket is closed, so this field is declared after the stream.
     _permit: ConnectionPermit,
 }
@@ -90,19 +93,20 @@ pub(super) enum Next {
     Memory,
     /// When clients have read more of their answers.
     ResponseMemory,
+    /// Never: the loop with this index serves it from now on.
+    Move(usize),
     /// Never.
     Closed,
 }
 
 impl<H: Handler> Connection<H> {
     pub(super) fn new(
-        id: u64,
         stream: Stream,
         client: Arc<Client<H::Sessions>>,
         _permit: ConnectionPermit,
     ) -> Connection<H> {
         Connection {
-            id,
+            id: 0,
             stream,
             client,
             input: Input::default(),
@@ -110,13 +114,14 @@ impl<H: Handler> Connection<H> {
             is_ending: false,
             is_writable: true,
             answers: VecDeque::new(),
-            appends: 0,
             requests: 0,
             pauses: 0,
             sending: None,
             sent: 0,
             awaits_memory: false,
             progress: IdleTracker::default(),
+            placement: Placement::default(),
+            moves_to: None,
             _permit,
         }
     }
@@ -175,7 +180,6 @@ impl<H: Handler> Connection<H> {
         let first = self.requests - self.answers.len() as u64;
         let at = usize::try_from(sequence - first).unwrap_or(usize::MAX);
         if let Some(slot) = self.answers.get_mut(at) {
-            self.appends -= usize::from(matches!(slot, Slot::Append));
             *slot = Slot::Answered(response);
             self.progress.note();
         }
@@ -186,9 +190,26 @@ impl<H: Handler> Connection<H> {
         &self.client.host
     }
 
-    /// How many appends are in flight.
-    pub(super) fn appends(&self) -> usize {
-        self.appends
+    pub(super) fn socket(&self) -> &TcpStream {
+        self.stream.socket()
+    }
+
+    /// A loop takes it over, under an id of its own.
+    pub(super) fn attach(&mut self, id: u64) {
+        (self.id, self.moves_to, self.awaits_memory) = (id, None, false);
+    }
+
+    /// How many requests it has started.
+    pub(super) fn requests(&self) -> u64 {
+        self.requests
+    }
+
+    /// Asks the balancer whether it is to move, after it has started a request.
+    pub(super) fn place(&mut self, balancer: &mut Balancer, loads: &Loads) {
+        // The timeout of a login reaches only the first loop.
+        if self.client.login.user().is_some() {
+            self.moves_to = balancer.place(loads, &mut self.placement, &self.client.affinity);
+        }
     }
 
     /// Sends answers, starts requests and reads, until one of them has to wait.
@@ -205,6 +226,10 @@ impl<H: Handler> Connection<H> {
                 Ok(Sent::Part) => return Next::Event,
                 Ok(Sent::Last) => return Next::Closed,
                 Err(error) => return self.ended(&error),
+            }
+            if let Some(to) = self.moves_to.filter(|_| self.answers.is_empty() && self.pauses == 0)
+            {
+                return Next::Move(to);
             }
             let (login, security) = (&self.client.login, &self.client.endpoint.security);
             if login.user().is_none()
@@ -295,7 +320,7 @@ impl<H: Handler> Connection<H> {
 
     /// Starts the requests that were read. False if the next one has to wait until clients have read more of their answers.
     fn start_requests(&mut self, handler: &Arc<H>, outbox: &Arc<Outbox>) -> bool {
-        while let Some(frame) = self.input.frames.front() {
+        while let Some(frame) = self.input.frames.front().filter(|_| self.moves_to.is_none()) {
             let is_append = H::is_append(frame.as_ref());
             let may_join = |slot: &Slot| is_append && !matches!(slot, Slot::Request { .. });
             if self.answers.len() >= IN_FLIGHT_MAX || !self.answers.iter().all(may_join) {
@@ -307,7 +332,6 @@ impl<H: Handler> Connection<H> {
             let Some(frame) = self.input.frames.pop_front() else { return true };
             let mut answer = Responder::new(outbox, self.id, self.requests);
             self.requests += 1;
-            self.appends += usize::from(is_append);
             let (slot, request) = match is_append {
                 true => (Slot::Append, frame.into_shared()),
                 false => {

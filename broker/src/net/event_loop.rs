@@ -1,9 +1,10 @@
-//! The event loop of one network thread. It serves connections and runs the engine's shards. Kafka's class for the first of these is
+//! The event loop of one network thread. It serves connections and runs its part of the engine's shards. Kafka's class for the first of these is
 //! `Processor`.
 
 #![forbid(unsafe_code)]
 
 use super::acceptor::Acceptor;
+use super::balancer::Balancer;
 use super::connection::{CloseReason, Connection, Next};
 use super::connection_quotas::{ConnectionPermit, ConnectionQuotas};
 use super::outbox::Mail;
@@ -13,7 +14,7 @@ use crate::collections::HashMap;
 use crate::endpoint::Endpoint;
 use crate::jobs::Jobs;
 use crate::security::TlsFiles;
-use loglane::{Engine, EventKind};
+use loglane::{Engine, EventKind, Poller};
 use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
 use rustix::net::sockopt;
 use std::collections::{BTreeSet, VecDeque};
@@ -70,11 +71,11 @@ pub(crate) struct EventLoop<H: Handler> {
     /// Only one of the loops has listeners.
     acceptor: Acceptor,
     epoll: OwnedFd,
-    /// The epoll wakes this loop when the engine has something to do.
-    watches_engine: bool,
+    shards: Poller,
+    /// The epoll has reported the descriptor of the shards since their last poll.
+    are_shards_woken: bool,
+    balancer: Balancer,
     connections: HashMap<u64, Connection<H>>,
-    /// How many appends of all its connections are in flight.
-    appends: usize,
     next: u64,
     /// Connections that have something to do.
     due: BTreeSet<u64>,
@@ -99,8 +100,9 @@ impl<H: Handler> EventLoop<H> {
     ) -> io::Result<EventLoop<H>> {
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
         epoll::add(&epoll, outbox.fd(), EventData::new_u64(OUTBOX), EventFlags::IN)?;
-        let engine = shared.engine.poll_fd().map_err(io::Error::other)?;
-        epoll::add(&epoll, engine, EventData::new_u64(ENGINE), EventFlags::IN)?;
+        let shards = shared.engine.poller(index, shared.loops.outboxes.len());
+        let shards = shards.map_err(io::Error::other)?;
+        epoll::add(&epoll, shards.fd(), EventData::new_u64(ENGINE), EventFlags::IN)?;
         let acceptor = Acceptor::new(&epoll, LISTENER, listeners, &shared.quotas)?;
         Ok(EventLoop {
             index,
@@ -108,9 +110,10 @@ impl<H: Handler> EventLoop<H> {
             outbox: Arc::clone(outbox),
             acceptor,
             epoll,
-            watches_engine: true,
+            balancer: Balancer::new(index, !shards.shards().is_empty()),
+            shards,
+            are_shards_woken: false,
             connections: HashMap::default(),
-            appends: 0,
             next: FIRST,
             due: BTreeSet::new(),
             await_memory: VecDeque::new(),
@@ -130,25 +133,26 @@ impl<H: Handler> EventLoop<H> {
         let mut events: Vec<Event> = Vec::with_capacity(EVENTS);
         let (mut mail, mut rounds) = (Vec::new(), 0);
         while !self.shared.loops.is_over() {
-            self.shared.engine.will_poll().map_err(io::Error::other)?;
+            self.shards.will_poll();
             self.outbox.take(&mut mail);
             mail.drain(..).for_each(|mail| self.deliver(mail));
             self.give_memory();
             std::mem::take(&mut self.due).into_iter().for_each(|id| self.turn(id));
-            let polled = self.shared.engine.poll(ENGINE_TIME).map_err(io::Error::other)?;
+            let is_woken = std::mem::take(&mut self.are_shards_woken);
+            let polled = self.shards.poll(is_woken, ENGINE_TIME).map_err(io::Error::other)?;
             let may_sleep = self.due.is_empty() && self.outbox.may_sleep();
             if !may_sleep && rounds < ROUNDS {
                 rounds += 1;
                 continue;
             }
             rounds = 0;
-            let until_check = self.check_idle();
+            let now = Instant::now();
+            let until_check = self.check_idle(now);
             let mut wait = if polled.more || !may_sleep { Duration::ZERO } else { polled.within };
-            wait = wait.min(until_check);
+            wait = wait.min(until_check).min(self.balancer.measure(&self.shared.loops.loads, now));
             if self.awaits_memory {
                 wait = wait.min(MEMORY_WAIT);
             }
-            self.elect_poller()?;
             self.outbox.traffic.connections(self.connections.len());
             let timeout = wait.try_into().map_err(io::Error::other)?;
             events.clear();
@@ -194,8 +198,8 @@ impl<H: Handler> EventLoop<H> {
     }
 
     /// Checks whether clients make progress, if it is time for that. Returns the time until the next check.
-    fn check_idle(&mut self) -> Duration {
-        let (now, is_memory_awaited) = (Instant::now(), self.shared.memory.is_awaited());
+    fn check_idle(&mut self, now: Instant) -> Duration {
+        let is_memory_awaited = self.shared.memory.is_awaited();
         let idle_max = self.shared.idle_max;
         let every = if is_memory_awaited {
             IDLE_CHECK_INTERVAL_UNDER_PRESSURE
@@ -241,27 +245,10 @@ impl<H: Handler> EventLoop<H> {
         }
     }
 
-    /// Polls the engine, or leaves that to another loop.
-    fn elect_poller(&mut self) -> io::Result<()> {
-        let poller = &self.shared.loops.poller;
-        poller.set_appends(self.index, self.appends);
-        let watches = poller.is_for(self.index);
-        if watches != self.watches_engine {
-            let engine = self.shared.engine.poll_fd().map_err(io::Error::other)?;
-            let flags = if watches { EventFlags::IN } else { EventFlags::empty() };
-            epoll::modify(&self.epoll, engine, EventData::new_u64(ENGINE), flags)?;
-            self.watches_engine = watches;
-            if watches {
-                poller.hold(self.index);
-            }
-        }
-        Ok(())
-    }
-
     fn happened(&mut self, event: &Event) {
         let (flags, id) = (event.flags, event.data.u64());
         match id {
-            ENGINE => {}
+            ENGINE => self.are_shards_woken = true,
             OUTBOX => self.outbox.drain(),
             LISTENER => self.accept(),
             _ => {
@@ -291,6 +278,12 @@ impl<H: Handler> EventLoop<H> {
                     tracing::warn!(%error, "cannot serve a client");
                 }
             }
+            Mail::Moved(connection) => {
+                let attached = connection.downcast().map(|connection| self.attach(*connection));
+                if let Ok(Err(error)) = attached {
+                    tracing::warn!(%error, "cannot serve a client");
+                }
+            }
             Mail::Accept => self.accept(),
             Mail::Pause { connection: id, time } => {
                 if let Some(connection) = self.connections.get_mut(&id) {
@@ -309,9 +302,7 @@ impl<H: Handler> EventLoop<H> {
             Mail::HangUp { connection } => self.remove(connection),
             Mail::Response { connection, sequence, response } => {
                 if let Some(known) = self.connections.get_mut(&connection) {
-                    self.appends -= known.appends();
                     known.answered(sequence, response);
-                    self.appends += known.appends();
                     self.due.insert(connection);
                 }
             }
@@ -329,19 +320,35 @@ impl<H: Handler> EventLoop<H> {
         // With TCP keepalive the system notices clients that have disappeared while they wait for the broker.
         sockopt::set_socket_keepalive(&socket, true)?;
         let client = Arc::new(Client::new(socket.peer_addr()?, endpoint));
+        let tls = client.endpoint.security.tls.as_ref().map(TlsFiles::config);
+        let stream = Stream::new(socket, tls)?;
+        let id = self.attach(Connection::new(stream, Arc::clone(&client), permit))?;
+        if client.login.user().is_none() {
+            self.expect_login(&client, id);
+        }
+        Ok(())
+    }
+
+    /// Serves a connection from now on. Returns its id in this loop.
+    fn attach(&mut self, mut connection: Connection<H>) -> io::Result<u64> {
         let id = self.next;
         self.next += 1;
         // The epoll reports each change once, so the connection remembers what it has not read or sent.
         let flags = EventFlags::IN | EventFlags::OUT | EventFlags::RDHUP | EventFlags::ET;
-        epoll::add(&self.epoll, &socket, EventData::new_u64(id), flags)?;
-        if client.login.user().is_none() {
-            self.expect_login(&client, id);
-        }
-        let tls = client.endpoint.security.tls.as_ref().map(TlsFiles::config);
-        let stream = Stream::new(socket, tls)?;
-        self.connections.insert(id, Connection::new(id, stream, client, permit));
+        epoll::add(&self.epoll, connection.socket(), EventData::new_u64(id), flags)?;
+        connection.attach(id);
+        self.connections.insert(id, connection);
         self.due.insert(id);
-        Ok(())
+        Ok(id)
+    }
+
+    fn hand_over(&mut self, id: u64, to: usize) {
+        let Some(connection) = self.connections.remove(&id) else { return };
+        // If this fails, the epoll reports an id that this loop does not know, which does no harm.
+        let _ = epoll::delete(&self.epoll, connection.socket());
+        if let Some(outbox) = self.shared.loops.outboxes.get(to) {
+            outbox.post(Mail::Moved(Box::new(connection)));
+        }
     }
 
     /// Ends the connection if its client does not log in soon, since others need the descriptor.
@@ -357,9 +364,11 @@ impl<H: Handler> EventLoop<H> {
 
     fn turn(&mut self, id: u64) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        self.appends -= connection.appends();
+        let requests = connection.requests();
         let next = connection.turn(&self.shared, &self.outbox, &mut self.scratch);
-        self.appends += connection.appends();
+        if connection.requests() > requests {
+            connection.place(&mut self.balancer, &self.shared.loops.loads);
+        }
         match next {
             Next::Event => {}
             Next::Turn => drop(self.due.insert(id)),
@@ -373,14 +382,13 @@ impl<H: Handler> EventLoop<H> {
                     self.await_response_memory.push_back(id);
                 }
             }
+            Next::Move(to) => self.hand_over(id, to),
             Next::Closed => self.remove(id),
         }
     }
 
     fn remove(&mut self, id: u64) {
-        if let Some(connection) = self.connections.remove(&id) {
-            self.appends -= connection.appends();
-        }
+        self.connections.remove(&id);
     }
 }
 

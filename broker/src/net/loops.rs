@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::engine_poller::EnginePoller;
+use super::balancer::Loads;
 use super::{Outbox, ResponseMemory};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 pub(crate) struct Loops {
     pub(crate) outboxes: Vec<Arc<Outbox>>,
-    pub(super) poller: EnginePoller,
+    pub(super) loads: Loads,
     is_over: AtomicBool,
     /// Why the server has ended by itself.
     fault: OnceLock<String>,
@@ -20,8 +20,8 @@ impl Loops {
     pub(crate) fn new(count: usize, response_memory: &Arc<ResponseMemory>) -> io::Result<Loops> {
         let outboxes = (0..count).map(|_| Ok(Arc::new(Outbox::new(response_memory)?)));
         let outboxes: io::Result<_> = outboxes.collect();
-        let (poller, is_over) = (EnginePoller::new(count), AtomicBool::new(false));
-        Ok(Loops { outboxes: outboxes?, poller, is_over, fault: OnceLock::new() })
+        let (loads, is_over) = (Loads::new(count), AtomicBool::new(false));
+        Ok(Loops { outboxes: outboxes?, loads, is_over, fault: OnceLock::new() })
     }
 
     pub(crate) fn is_over(&self) -> bool {

@@ -1,4 +1,4 @@
-//! The network layer: one event loop for each core, which also runs the engine's shards. Kafka's class for this is `SocketServer`.
+//! The network layer: one event loop for each core. Each shard of the engine belongs to one of them. Kafka's class for this is `SocketServer`.
 //!
 //! ```text
 //! socket ─▶ Input ─▶ frames ─▶ Handler ─▶ Responder ─▶ Outbox ─▶ Connection ─▶ socket
@@ -12,10 +12,10 @@
 #![allow(clippy::disallowed_methods, reason = "the simulation has sockets of its own")]
 
 mod acceptor;
+mod balancer;
 mod client;
 mod connection;
 mod connection_quotas;
-mod engine_poller;
 mod errors;
 mod event_loop;
 mod handler;

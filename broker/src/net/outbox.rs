@@ -9,6 +9,7 @@ use super::{Response, ResponseMemory};
 use crate::endpoint::Endpoint;
 use crate::sync::{Mutex, MutexGuard};
 use rustix::event::{EventfdFlags, eventfd};
+use std::any::Any;
 use std::net::TcpStream;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
@@ -29,6 +30,8 @@ pub(crate) enum Mail {
     Task(Box<dyn FnOnce() + Send>),
     /// A client that another loop has accepted, with the listener to which it connected.
     Client(TcpStream, Arc<Endpoint>, ConnectionPermit),
+    /// A connection that moves here from another loop. Only the loops know its type.
+    Moved(Box<dyn Any + Send>),
     /// Clients can be accepted again.
     Accept,
 }

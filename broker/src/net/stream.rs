@@ -25,6 +25,13 @@ impl Stream {
         Ok(Stream::Tls(Box::new(Tls { socket, session })))
     }
 
+    pub(super) fn socket(&self) -> &TcpStream {
+        match self {
+            Stream::Plain(socket) => socket,
+            Stream::Tls(tls) => &tls.socket,
+        }
+    }
+
     /// Sends what is encrypted already. False if the socket does not take all of it now.
     pub(super) fn flush(&mut self) -> io::Result<bool> {
         match self {

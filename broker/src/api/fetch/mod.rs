@@ -279,6 +279,11 @@ impl Fetch {
         let mut found = found.into_iter();
         self.session.for_each_active(|wanted| {
             let Some(found) = found.next() else { return };
+            if found.bytes() > 0
+                && let Some(shard) = wanted.served().ok().and_then(|(_, one)| broker.shard_of(one))
+            {
+                client.affinity.note(shard, bytes);
+            }
             let now = (found.data.high_watermark, found.data.log_start_offset);
             let is_new = found.bytes() > 0 || found.is_urgent() || now != wanted.told;
             wanted.told = now;
