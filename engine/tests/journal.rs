@@ -4,7 +4,8 @@
 
 mod support;
 
-use loglane::{AppendOptions, Config, Engine};
+use loglane::{AppendOptions, Bytes, Config, Engine};
+use std::collections::VecDeque;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -65,8 +66,23 @@ fn many_bytes_of_one_partition_go_past_the_journal_and_few_return_to_it() {
     append_until_journalled();
     let before = journalled();
     for _ in 0..10 {
-        partition.append(support::batch(0, 300, 1024), AppendOptions::durable()).unwrap();
+        partition.append(support::batch(0, 600, 1024), AppendOptions::durable()).unwrap();
     }
-    assert!(journalled() - before < 300 << 10);
+    assert!(journalled() - before < 300 << 10, "each of these is larger than a frame");
     append_until_journalled();
+
+    // A steady load that syncs leaves the log far ahead of the journal, which has to get its trial all the same.
+    let batch = Bytes::from(support::batch(0, 16, 1024));
+    let start = || partition.start_append(batch.clone(), AppendOptions::durable()).unwrap();
+    let mut under_way: VecDeque<_> = std::iter::repeat_with(start).take(400).collect();
+    let mut go_on = |count: usize| {
+        under_way.pop_front().unwrap().wait().unwrap();
+        under_way.extend((under_way.len() < count).then(start));
+    };
+    (0..1000).for_each(|_| go_on(400));
+    let (before, deadline) = (journalled(), Instant::now() + Duration::from_secs(300));
+    while journalled() < before + (8 << 20) {
+        assert!(Instant::now() < deadline, "1.5 MiB under way never reach the journal");
+        go_on(96);
+    }
 }

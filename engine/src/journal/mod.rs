@@ -42,7 +42,8 @@ pub(crate) use void::void;
 use crate::io::{BLOCK_BYTES, Buffer, FileRef, Lane, Op};
 use crate::memory;
 use crate::planted::{Bug, planted};
-use format::{Entry, FRAME_HEADER_BYTES, FileHeader, FrameHeader, Prefixes};
+use crate::topic::TOPIC_NAME_MAX;
+use format::{ENTRY_BYTES, Entry, FRAME_HEADER_BYTES, FileHeader, FrameHeader, Prefixes};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
@@ -50,7 +51,7 @@ use std::io;
 pub(crate) const FRAMES_IN_FLIGHT: u16 = 4;
 
 /// Durable means that all before it is on disk, too. If more than this of a file was written and is not in the journal, a sync of
-/// the file takes its place: so many bytes are not written twice.
+/// the file takes its place: so many bytes are not read back and written twice.
 pub(crate) const CATCH_UP_BYTES_MAX: u32 = 256 << 10;
 
 /// A journal grows if no file is free when this part of its last one is written.
@@ -265,6 +266,12 @@ impl Journal {
         let entry = FRAME_HEADER_BYTES + Entry::table_bytes(stretch.partition) + payload_bytes;
         // A file's header block may stand before it.
         BLOCK_BYTES + entry <= self.buffer_bytes
+    }
+
+    /// Bytes of records that one frame takes for a partition of any name; 0 while there are no files.
+    pub(crate) fn frame_payload_max(&self) -> u64 {
+        let beside = BLOCK_BYTES + FRAME_HEADER_BYTES + ENTRY_BYTES + TOPIC_NAME_MAX;
+        self.buffer_bytes.saturating_sub(beside) as u64
     }
 
     fn fits(&self, open: &OpenFrame, bytes: usize) -> bool {

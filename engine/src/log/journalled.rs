@@ -79,6 +79,12 @@ impl Log {
         self.journalled.offset
     }
 
+    /// True if [`Log::journal_gap`] has too much to hand over.
+    pub(crate) fn is_far_behind_in_journal(&self) -> bool {
+        let gap = self.journalled.position.and_then(|from| self.active.bytes.checked_sub(from));
+        !self.is_journalled() && gap.is_none_or(|gap| gap > CATCH_UP_BYTES_MAX)
+    }
+
     /// Hands to the journal what was written without it. False if that is too much, or it is full.
     pub(crate) fn journal_gap(&mut self, ahead: &mut dyn Ahead) -> bool {
         let log_end = self.shared.offsets.log_end();

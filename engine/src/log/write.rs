@@ -156,7 +156,7 @@ pub(crate) struct Staged {
 }
 
 impl Staged {
-    fn bytes(&self) -> Range<usize> {
+    pub(crate) fn bytes(&self) -> Range<usize> {
         self.from.bytes..self.to.bytes
     }
 }

@@ -6,7 +6,7 @@
 //! over. It is not synced sooner, because a sync takes disk time from journal frames, for which callers wait. For the same reason few syncs
 //! run at once, and dirty pages are written back before in small pieces (`Shard::start_writeback`).
 //!
-//! A writeback covers 256 KiB. Pieces of 512 KiB have the same throughput and a longer p99 (1.6 ms instead of 1.0), pieces
+//! A writeback covers 256 KiB, or twice the last write. Pieces of 512 KiB have the same throughput and a longer p99 (1.6 ms instead of 1.0), pieces
 //! of 128 KiB have 5 % less throughput, pieces of 32 KiB cost 40 % more CPU, and a checkpoint that finds more to write delays frames
 //! for longer than either.
 

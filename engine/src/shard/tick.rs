@@ -4,6 +4,7 @@
 
 use super::checkpoint::Checkpoints;
 use super::commit::{OwnedLog, Waiter, WaiterKind, fail_waiters};
+use super::journal_bypass::{BypassLimit, Load};
 use super::kv::KvChanges;
 use super::mailbox::Receiver;
 use super::recycle::RecycleBin;
@@ -71,6 +72,7 @@ pub(crate) struct Shard {
     /// Scratch space for what comes back from the disk.
     pub(super) reaped: Reaped,
     pub(super) checkpoints: Checkpoints,
+    bypass_limit: BypassLimit,
     pub(super) states: KvChanges,
     pub(super) old_journals: Arc<AtomicBool>,
     pub(super) inflight_bytes: Arc<AtomicU64>,
@@ -117,6 +119,7 @@ impl Shard {
                 setup.checkpoint_interval,
                 now,
             ),
+            bypass_limit: BypassLimit::default(),
             states: KvChanges::new(setup.state),
             old_journals: setup.old_journals,
             inflight_bytes,
@@ -453,9 +456,10 @@ impl Shard {
         // Changes of values keep their place among the appends.
         let has_changes = |owned: &OwnedLog| !owned.changes.is_empty() || !owned.changed.is_empty();
         let owned = self.logs.get(slot).and_then(Option::as_ref);
-        let files_max = match now || owned.is_none_or(has_changes) {
-            true => usize::MAX,
-            false => self.checkpoints.files_of_turn(),
+        let takes_all = now || owned.is_none_or(has_changes);
+        let files_max = if takes_all { usize::MAX } else { self.checkpoints.files_of_turn() };
+        let Some(count) = self.choose_appends(slot, ready, takes_all) else {
+            return self.dirty.push(slot);
         };
         self.resume(slot);
         self.write_changes(slot);
@@ -463,16 +467,12 @@ impl Shard {
             self.hand_over_changes();
         }
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
-        let durable = owned.queue.iter().filter(|request| is_durable(request));
-        owned
-            .journal_bypass
-            .on_appends(durable.map(|request| request.reply.bytes), owned.waiters.len());
         let ready = ready && !owned.journal_bypass.is_on();
         let mut sink = Sink { commit: &mut self.commit, owner: slot };
         let ahead: Option<&mut dyn Ahead> = if ready { Some(&mut sink) } else { None };
         let for_disk_bytes = &mut self.for_disk_bytes;
         let mut queue = owned.queue.drain(..);
-        let requests = queue.by_ref().map(|mut request| {
+        let requests = queue.by_ref().take(count).map(|mut request| {
             *for_disk_bytes -= if is_durable(&request) { request.reply.bytes } else { 0 };
             if let Reply::Accumulator(to) = &mut request.reply.reply {
                 request.bytes = to.take();
@@ -493,6 +493,34 @@ impl Shard {
         }
     }
 
+    /// Decides whether a partition's appends bypass the journal, and returns how many of them are written now: as many as fit a frame, if
+    /// the journal takes them. `None` if they wait.
+    fn choose_appends(&mut self, slot: Slot, ready: bool, takes_all: bool) -> Option<usize> {
+        let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut).filter(|_| ready) else {
+            return Some(usize::MAX);
+        };
+        let is_behind = owned.log.is_syncing() && owned.log.is_far_behind_in_journal();
+        if owned.journal_bypass.awaits_sync(is_behind) && !takes_all {
+            return None;
+        }
+        let frame = self.commit.journal.frame_payload_max();
+        let mut bytes = 0;
+        let fits = |request: &&AppendRequest<AppendReply>| {
+            bytes += request.reply.bytes;
+            bytes <= frame
+        };
+        let count = owned.queue.iter().take_while(fits).count().max(1);
+        let is_split = !takes_all && !owned.journal_bypass.is_on() && owned.log.is_journalled();
+        let count = if is_split { count } else { usize::MAX };
+        let durable = owned.queue.iter().take(count).filter(|request| is_durable(request));
+        let waiting = owned.waiters.len() + owned.queue.len().saturating_sub(count);
+        let load = Load::of(durable.map(|request| request.reply.bytes), waiting);
+        if self.bypass_limit.is_exceeded(load, frame, || self.clock.monotonic()) {
+            owned.journal_bypass.turn_on();
+        }
+        Some(count)
+    }
+
     /// Sends the frame off, and writes what was staged to the segments meanwhile.
     fn finish_staged(&mut self) {
         if self.commit.journal.has_open_frame() {
@@ -504,6 +532,7 @@ impl Shard {
         for (slot, staged) in all.drain(..) {
             let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { continue };
             self.writes += 1;
+            let written = staged.bytes().len();
             owned.log.finish(staged, &mut self.staging, &mut self.outcomes);
             self.checkpoints.count(owned);
             if owned.log.wants_cut() {
@@ -511,7 +540,7 @@ impl Shard {
             }
             self.take_outcomes(slot);
             self.changes_written(slot);
-            self.start_writeback(slot);
+            self.start_writeback(slot, written);
         }
         self.staging.clear();
         self.spent.leave(&mut self.staging.spent);
@@ -553,10 +582,11 @@ impl Shard {
     /// Has the disk begin on a segment's dirty pages early. While somebody waits for frames it gets a little at a time, from the
     /// first append on: a sync of all at once keeps them from the disk for a tenth of a second. Else only when a sync is
     /// sure to come soon.
-    fn start_writeback(&mut self, slot: Slot) {
+    fn start_writeback(&mut self, slot: Slot, written: usize) {
         let length_max = match self.commit.journal.has_files() {
             true if self.commit.is_writing_back() => return,
-            true => PACED_BYTES,
+            // It has to keep up with large frames, or the journal would seem faster than it is.
+            true => PACED_BYTES.max(u32::try_from(2 * written).unwrap_or(u32::MAX)),
             false if self.checkpoints.are_near() => u32::MAX,
             false => return,
         };
