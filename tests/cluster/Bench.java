@@ -37,6 +37,11 @@ class Bench {
                 Main.run("sync", "-f", work.toString());
             }
         }
+        print(figures);
+    }
+
+    /** Prints the median of each figure, and its range. */
+    static void print(Map<String, List<Double>> figures) {
         figures.forEach((name, values) -> {
             values.sort(null);
             Main.say("%s: %.2f (%.2f to %.2f)".formatted(name, values.get(values.size() / 2), values.getFirst(), values.getLast()));
@@ -97,6 +102,54 @@ class Bench {
             }
             return figures;
         });
+    }
+
+    /** One client sends records of 1 KiB with acks=all, one after the other. Rounds with and without idle replicated partitions take turns. */
+    static void idle(Cluster cluster) throws Exception {
+        cluster.start().create("busy", 1);
+        int partitions = Integer.parseInt(Main.env("IDLE", "10000"));
+        String load = "produce " + cluster.brokers.getFirst().address() + " busy 1 1 1 1 ";
+        figuresOf(load(load + 2));
+        var figures = new java.util.TreeMap<String, List<Double>>();
+        java.util.function.BiConsumer<String, Double> note = (name, value) -> figures.computeIfAbsent(name, _ -> new ArrayList<>()).add(value);
+        for (int round = 0, rounds = Integer.parseInt(Main.env("ROUNDS", "3")); round < rounds; round++) {
+            var topics = new ArrayList<String>();
+            for (String beside : List.of("alone", "beside idle partitions")) {
+                // A controller takes at most 10,000 records for one request.
+                for (int made = 0; !beside.equals("alone") && made < partitions; made += 2_500) {
+                    topics.add("idle-" + round + "-" + made);
+                    cluster.create(topics.getLast(), Math.min(2_500, partitions - made));
+                }
+                awaitQuiet(cluster);
+                double cpu = cpuSeconds(cluster);
+                Thread.sleep(10_000);
+                note.accept("per cent of a core for a broker without clients, " + beside, (cpuSeconds(cluster) - cpu) * 10 / cluster.brokers.size());
+                cpu = cpuSeconds(cluster);
+                double rate = figuresOf(load(load + 5))[0];
+                note.accept("records/s, " + beside, rate);
+                note.accept("CPU us of all brokers for a record, " + beside, (cpuSeconds(cluster) - cpu) * 1e6 / (rate * 5));
+            }
+            if (round + 1 < rounds) cluster.admin.deleteTopics(topics).all().get();
+        }
+        print(figures);
+    }
+
+    /** Waits until the brokers have made or deleted their replicas: until their CPU time no longer falls from one period to the next. */
+    static void awaitQuiet(Cluster cluster) throws Exception {
+        Main.until("the brokers have their replicas", () -> {
+            int count = cluster.partitions().size();
+            var ids = cluster.brokers.stream().map(node -> node.id).toList();
+            var dirs = cluster.admin.describeLogDirs(ids).allDescriptions().get().values().stream().flatMap(all -> all.values().stream());
+            return dirs.allMatch(dir -> dir.replicaInfos().size() == count);
+        });
+        Main.run("sync", "-f", cluster.work.toString());
+        for (double used = Double.MAX_VALUE, before; ; ) {
+            double cpu = cpuSeconds(cluster);
+            Thread.sleep(5_000);
+            before = used;
+            used = cpuSeconds(cluster) - cpu;
+            if (used >= 0.8 * before) return;
+        }
     }
 
     /** Each broker leads four partitions with three replicas. Each partition gets batches of 16 records of 1 KiB with acks=all, five at a time. */

@@ -34,6 +34,7 @@ public class Main {
             case "racks" -> Operations.racks(new Cluster(work));
             case "tools" -> Transcript.compare(work, Operations::tools);
             case "bench" -> Bench.replication(work);
+            case "idle-bench" -> Bench.idle(new Cluster(work));
             case "workers" -> Queues.workers(new Cluster(work));
             case "queue-takeover" -> Queues.takeover(new Cluster(work));
             case "queue-tools" -> Transcript.compare(work, Queues::tools);
