@@ -313,6 +313,12 @@ impl<H: Handler> Connection<H> {
             }
             if let Some(Slot::Answered(Some(mut response))) = self.answers.pop_front() {
                 response.seal();
+                let may_join = |slot: &mut Slot, to: &Response| matches!(slot, Slot::Answered(Some(next)) if to.may_join(next));
+                while let Some(Slot::Answered(Some(next))) =
+                    self.answers.pop_front_if(|slot| may_join(slot, &response))
+                {
+                    response.join(next);
+                }
                 self.sending = Some(response);
             }
         }

@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 /// A request up to this size gets its memory at once, whatever others use, if its client has no other request.
 pub(super) const SMALL_BYTES: usize = 16 << 10;
 /// Smaller requests are not worth keeping their memory.
-const KEPT_BYTES_MIN: usize = 32 << 10;
+const KEPT_BYTES_MIN: usize = 8 << 10;
 /// Most memory that is kept for requests to come.
 const KEPT_BYTES_MAX: usize = 16 << 20;
 /// From this size on a buffer grows by `realloc`, which moves its pages (mremap(2)). A copy would need the memory twice.

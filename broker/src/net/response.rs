@@ -21,6 +21,9 @@ const COPIED_BYTES_MAX: usize = 1 << 20;
 /// Most bytes that one call of sendfile is asked for, so that other connections get their turn.
 const SENT_BYTES: u64 = 1 << 20;
 
+/// Small responses that are ready together leave in one write, up to this size. Each write wakes the client.
+const JOINED_BYTES_MAX: usize = 8 << 10;
+
 /// What is read and encrypted at once: four records of TLS.
 const ENCRYPTED_BYTES: usize = 64 << 10;
 
@@ -132,6 +135,18 @@ impl Response {
         if let Some(head) = self.bytes.get_mut(..4) {
             head.copy_from_slice(&size.to_be_bytes());
         }
+    }
+
+    /// Whether one write may send it together with the next response.
+    pub(super) fn may_join(&self, next: &Response) -> bool {
+        let is_plain = |one: &Response| one.leases.is_empty() && one.load.is_none() && !one.is_last;
+        is_plain(self) && is_plain(next) && self.bytes.len() + next.bytes.len() <= JOINED_BYTES_MAX
+    }
+
+    /// Appends the next response to a sealed one.
+    pub(super) fn join(&mut self, mut next: Response) {
+        next.seal();
+        self.bytes.extend_from_slice(&next.bytes);
     }
 
     /// Sends what the client takes now. True when all is sent.
