@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::accumulator::DrainHandle;
-use super::spin::spin_until;
+use super::spin::{spin_until, spin_within};
 use crate::callback::EngineId;
 use crate::error::{Error, Result};
 use crate::io::Waker;
@@ -128,7 +128,7 @@ impl CompletionQueue {
     /// for some microseconds if there is a core to spare, then sleeping.
     pub fn wait(&self, into: &mut Vec<Completion>, timeout: Duration) -> usize {
         if !timeout.is_zero() {
-            spin_until(|| self.filled.load(Ordering::Relaxed));
+            spin_within(timeout, || self.filled.load(Ordering::Relaxed));
         }
         let deadline = deadline(timeout);
         let mut state = self.state.lock();

@@ -8,7 +8,7 @@
 
 #![forbid(unsafe_code)]
 
-use crate::sync::{AtomicBool, Ordering, fence};
+use crate::sync::{AtomicBool, AtomicU64, Ordering, fence};
 #[cfg(not(loom))]
 use crossbeam_queue::ArrayQueue as Queue;
 #[cfg(loom)]
@@ -21,6 +21,8 @@ pub(crate) struct Full<T>(pub(crate) T);
 struct Shared<T> {
     queue: Queue<T>,
     sleeping: AtomicBool,
+    /// A value of less weight does not wake the receiver.
+    weight_min: AtomicU64,
     /// The receiver is gone.
     closed: AtomicBool,
 }
@@ -60,15 +62,25 @@ impl<T> Drop for Receiver<T> {
 /// A mailbox of `capacity` values.
 pub(crate) fn mailbox<T: Send>(capacity: usize) -> (Sender<T>, Receiver<T>) {
     let (sleeping, closed) = (AtomicBool::new(false), AtomicBool::new(false));
-    let shared = Arc::new(Shared { queue: Queue::new(capacity), sleeping, closed });
+    let shared = Arc::new(Shared {
+        queue: Queue::new(capacity),
+        sleeping,
+        weight_min: AtomicU64::new(0),
+        closed,
+    });
     (Sender { shared: Arc::clone(&shared) }, Receiver { shared })
 }
 
 impl<T: Send> Sender<T> {
     /// Queues a value. True if the receiver sleeps and must be woken.
     pub(crate) fn send(&self, value: T) -> Result<bool, Full<T>> {
+        self.send_weighing(value, u64::MAX)
+    }
+
+    /// As [`Sender::send`], for a value that can wait until the receiver wakes anyway ([`Receiver::ignore_below`]).
+    pub(crate) fn send_weighing(&self, value: T, weight: u64) -> Result<bool, Full<T>> {
         self.shared.queue.push(value).map_err(Full)?;
-        let must_wake = self.must_wake(true);
+        let must_wake = self.must_wake(weight, true);
         if self.shared.closed.load(Ordering::Relaxed) {
             self.shared.empty();
         }
@@ -78,12 +90,14 @@ impl<T: Send> Sender<T> {
     /// Whether the receiver sleeps, to be asked after a value was queued. `fenced` is false only in the test that
     /// shows what the fence is for.
     #[inline]
-    fn must_wake(&self, fenced: bool) -> bool {
+    fn must_wake(&self, weight: u64, fenced: bool) -> bool {
         if fenced {
             fence(Ordering::SeqCst);
         }
         let sleeping = &self.shared.sleeping;
-        sleeping.load(Ordering::Relaxed) && sleeping.swap(false, Ordering::AcqRel)
+        sleeping.load(Ordering::Relaxed)
+            && weight >= self.shared.weight_min.load(Ordering::Relaxed)
+            && sleeping.swap(false, Ordering::AcqRel)
     }
 
     /// Suppresses wake-ups, because this thread will run the receiver for what it sends now. A receiver that goes to sleep meanwhile
@@ -108,6 +122,12 @@ impl<T: Send> Receiver<T> {
     /// wait behind it.
     pub(crate) fn is_empty(&self) -> bool {
         self.shared.queue.is_empty()
+    }
+
+    /// Values of less weight do not end the next sleep, which something else is sure to end. It is called before
+    /// [`Receiver::prepare_sleep`], whose fence it shares.
+    pub(crate) fn ignore_below(&self, weight: u64) {
+        self.shared.weight_min.store(weight, Ordering::Relaxed);
     }
 
     /// Says that the receiver will sleep. False if a value came in meanwhile: then do not.
@@ -264,20 +284,22 @@ mod model {
 #[cfg(all(test, loom))]
 mod loom_tests {
     use super::*;
-    use crate::sync::AtomicU64;
 
     /// A sender that does not wake and a receiver that sleeps over its value cannot both be.
     fn no_wake_up_is_lost(fenced: bool) {
         loom::model(move || {
             let (sender, mut receiver) = mailbox::<u64>(2);
+            // An earlier sleep has ignored such a value.
+            receiver.ignore_below(1);
             let woken = Arc::new(AtomicU64::new(0));
             let sees = Arc::clone(&woken);
             let thread = loom::thread::spawn(move || {
                 assert!(sender.shared.queue.push(7).is_ok());
-                if sender.must_wake(fenced) {
+                if sender.must_wake(0, fenced) {
                     sees.store(1, Ordering::SeqCst);
                 }
             });
+            receiver.ignore_below(0);
             let sleeps = receiver.take().is_none() && receiver.prepare_sleep();
             thread.join().unwrap();
             if sleeps {

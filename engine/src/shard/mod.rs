@@ -261,7 +261,13 @@ impl ShardHandle {
                 Err(back) => back,
             },
         };
-        if self.sender.send(message)? && !self.runner.wake() {
+        let weight = match &message {
+            Message::Append(_, request) if request.reply.durability == Durability::Durable => {
+                self.inflight_bytes.load(Ordering::Relaxed)
+            }
+            _ => u64::MAX,
+        };
+        if self.sender.send_weighing(message, weight)? && !self.runner.wake() {
             self.waker.wake();
         }
         Ok(())

@@ -156,7 +156,7 @@ impl ShardRunner {
         match shard.left() {
             PendingWork::Nothing => {
                 self.parked.store(true, Ordering::Relaxed);
-                if shard.receiver.prepare_sleep() {
+                if shard.prepare_sleep() {
                     *self.lock() = Some(shard);
                     std::thread::park_timeout(time);
                     shard = self.take_back();
@@ -167,7 +167,7 @@ impl ShardRunner {
             }
             PendingWork::Disk => {
                 let waker = shard.commit.lane.waker();
-                let lends = shard.receiver.prepare_sleep() && shard.commit.lane.would_wait();
+                let lends = shard.prepare_sleep() && shard.commit.lane.would_wait();
                 if lends {
                     *self.lock() = Some(shard);
                     waker.sleep(time);
@@ -494,7 +494,7 @@ impl Shard {
 
     /// Says that it sleeps; false if there is something to do.
     fn rest(&mut self) -> bool {
-        let rests = self.receiver.prepare_sleep() && self.commit.lane.would_wait();
+        let rests = self.prepare_sleep() && self.commit.lane.would_wait();
         if !rests {
             self.receiver.awake();
         }

@@ -17,15 +17,44 @@ const SPIN: Duration = Duration::from_micros(80);
 /// Spins between two reads of the clock.
 const SPINS_PER_CLOCK_READ: u32 = 8;
 
-/// After this many vain spins in a row a thread stops spinning, since the disk is too slow for it.
-const TRIES: u32 = 4;
+/// A vain spin counts so many times as much as one that has spared a sleep. At the limit a thread stops spinning, since its results
+/// mostly take longer.
+const VAIN_WEIGHT: u8 = 2;
+const VAIN_LIMIT: u8 = 4 * VAIN_WEIGHT;
 
 /// It spins again once in this many waits, since the disk or the workload may have changed.
-const RETRY_PERIOD: u32 = 32;
+const RETRY_PERIOD: u8 = 32;
 
 thread_local! {
-    /// How many times in a row this thread has spun in vain, or has not spun.
-    static IN_VAIN: Cell<u32> = const { Cell::new(0) };
+    static HISTORY: Cell<SpinHistory> = const { Cell::new(SpinHistory::new()) };
+}
+
+/// Whether the recent spins of a thread were worth their time.
+#[derive(Clone, Copy)]
+pub(super) struct SpinHistory {
+    in_vain: u8,
+    skipped: u8,
+}
+
+impl SpinHistory {
+    pub(super) const fn new() -> SpinHistory {
+        SpinHistory { in_vain: 0, skipped: 0 }
+    }
+
+    /// Runs `spin`, unless spins were mostly in vain. It returns whether its result has come, and so does this.
+    pub(super) fn spin(&mut self, spin: impl FnOnce() -> bool) -> bool {
+        self.skipped =
+            if self.in_vain < VAIN_LIMIT { 0 } else { (self.skipped + 1) % RETRY_PERIOD };
+        if self.skipped > 0 {
+            return false;
+        }
+        let has_come = spin();
+        self.in_vain = match has_come {
+            true => self.in_vain.saturating_sub(1),
+            false => VAIN_LIMIT.min(self.in_vain + VAIN_WEIGHT),
+        };
+        has_come
+    }
 }
 
 /// Shards that are awake, and threads that spin for their answers.
@@ -50,21 +79,25 @@ impl Drop for Awake {
 /// Spins until `done` is true or a short time is over. It does not spin if all cores are busy, or if this thread's recent waits took
 /// longer. A thread calls this before it blocks on a shard's reply.
 pub fn spin_until(done: impl Fn() -> bool) {
+    spin_within(SPIN, done);
+}
+
+/// As [`spin_until`], for a thread that waits no longer than `timeout`.
+pub(super) fn spin_within(timeout: Duration, done: impl Fn() -> bool) {
     if done() {
         return;
     }
-    let in_vain = IN_VAIN.get();
-    let tries = in_vain < TRIES || in_vain.is_multiple_of(RETRY_PERIOD);
-    let came = tries && spin(done);
-    IN_VAIN.set(if came { 0 } else { in_vain.wrapping_add(1) });
+    let mut history = HISTORY.get();
+    history.spin(|| spin(timeout.min(SPIN), done));
+    HISTORY.set(history);
 }
 
 /// Returns true if the result came, and also if others need the core, which does not count as a vain spin.
-fn spin(done: impl Fn() -> bool) -> bool {
+fn spin(time: Duration, done: impl Fn() -> bool) -> bool {
     let start = Instant::now();
     let _awake = Awake::new();
     while AWAKE.load(Ordering::Relaxed) <= cores() {
-        if start.elapsed() >= SPIN {
+        if start.elapsed() >= time {
             return false;
         }
         for _ in 0..SPINS_PER_CLOCK_READ {
@@ -82,4 +115,27 @@ fn spin(done: impl Fn() -> bool) -> bool {
 fn cores() -> usize {
     static CORES: OnceLock<usize> = OnceLock::new();
     *CORES.get_or_init(|| std::thread::available_parallelism().map_or(1, NonZero::get))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_spins_while_most_spins_succeed_and_finds_back_to_it() {
+        let mut history = SpinHistory::new();
+        let mut spins = |outcomes: &[bool]| {
+            let mut count = 0;
+            for _ in 0..1000 {
+                history.spin(|| {
+                    count += 1;
+                    outcomes[count % outcomes.len()]
+                });
+            }
+            count
+        };
+        assert_eq!(spins(&[true, true, true, false]), 1000);
+        assert!(spins(&[true, false]) < 100);
+        assert!(spins(&[true]) > 950);
+    }
 }

@@ -9,7 +9,7 @@ use super::kv::KvChanges;
 use super::mailbox::Receiver;
 use super::recycle::RecycleBin;
 use super::runner::ShardRunner;
-use super::spin::Awake;
+use super::spin::{Awake, SpinHistory};
 use super::{
     Answers, AppendInfo, AppendReply, Durability, Gauges, Message, Promise, Reply, RetiredSink,
     Setup, Slot, StoreRecoveryPoints, closed,
@@ -82,6 +82,8 @@ pub(crate) struct Shard {
     pub(super) dir_fence: Arc<DirFence>,
     retired: RetiredSink,
     pub(super) store_recovery_points: StoreRecoveryPoints,
+    /// None where a host runs the shard: its appends come from the same thread.
+    burst_polls: u32,
     stopping: bool,
 }
 
@@ -129,6 +131,7 @@ impl Shard {
             dir_fence: setup.dir_fence,
             retired: setup.retired,
             store_recovery_points: setup.store_recovery_points,
+            burst_polls: 0,
             stopping: false,
         }
     }
@@ -136,22 +139,16 @@ impl Shard {
     /// Runs until it is told to stop.
     pub(super) fn run(self: Box<Shard>, runner: &ShardRunner) {
         let mut shard = self;
-        let mut idle = 0;
+        shard.burst_polls = BURST_POLLS;
+        let mut history = SpinHistory::new();
         let mut awake = Awake::new();
         while !shard.stopping {
-            let did_something = shard.tick();
-            let in_flight = shard.commit.journal.in_flight();
-            if did_something {
-                idle = 0;
-            } else if in_flight > 0 && idle < FRAME_YIELDS {
-                idle += 1;
-                // Not a spin: it would keep the kernel worker that completes a frame from its core.
-                std::thread::yield_now();
-            } else if in_flight == 0 && idle < IDLE_SPINS && !runner.is_wanted() {
-                idle += 1;
-                std::hint::spin_loop();
-            } else {
-                idle = 0;
+            let has_work = shard.tick()
+                || match shard.commit.journal.in_flight() {
+                    0 => shard.spin_for_message(runner),
+                    _ => history.spin(|| shard.yield_for_frame()),
+                };
+            if !has_work && !shard.stopping {
                 drop(awake);
                 shard = runner.sleep(shard, SLEEP_MAX);
                 awake = Awake::new();
@@ -159,6 +156,24 @@ impl Shard {
         }
         drop(awake);
         shard.commit.end_growth();
+    }
+
+    /// Polls for a moment, unless a caller wants to run the shard. True if there was something to do.
+    fn spin_for_message(&mut self, runner: &ShardRunner) -> bool {
+        (0..IDLE_SPINS).take_while(|_| !runner.is_wanted()).any(|_| {
+            std::hint::spin_loop();
+            self.tick()
+        })
+    }
+
+    /// Polls for a moment. True if a frame has ended or begun.
+    fn yield_for_frame(&mut self) -> bool {
+        let in_flight = self.commit.journal.in_flight();
+        (0..FRAME_YIELDS).any(|_| {
+            // Not a spin: it would keep the kernel worker that completes a frame from its core.
+            std::thread::yield_now();
+            self.tick() && (self.writes > 0 || self.commit.journal.in_flight() != in_flight)
+        })
     }
 
     /// True if no partition waits for anything that this thread does.
@@ -206,7 +221,7 @@ impl Shard {
             if let Some(message) = self.receiver.take() {
                 (taken, looks) = (taken + message.requests(), 0);
                 self.handle(message);
-            } else if taken > 0 && self.for_disk_bytes > 0 && looks < BURST_POLLS {
+            } else if taken > 0 && self.for_disk_bytes > 0 && looks < self.burst_polls {
                 looks += 1;
                 std::hint::spin_loop();
             } else {
@@ -216,9 +231,16 @@ impl Shard {
         taken
     }
 
+    /// Says that it will sleep. False if a message has come meanwhile.
+    pub(super) fn prepare_sleep(&self) -> bool {
+        // Durable appends that would only gather behind the frames under way need not wake it: the end of a frame does.
+        self.receiver.ignore_below(self.commit.frame_worth());
+        self.receiver.prepare_sleep()
+    }
+
     /// Sleeps until a message comes or something on the lane finishes.
     pub(crate) fn sleep(&mut self, time: Duration) {
-        if self.receiver.prepare_sleep() {
+        if self.prepare_sleep() {
             if let Err(error) = self.commit.lane.wait(Some(time)) {
                 tracing::error!(%error, "a shard cannot sleep");
             }
