@@ -5,7 +5,7 @@
 
 use super::options::EngineOptions;
 use super::partition_keys::{limit, number, put};
-use crate::io::{BackendChoice, MappedChoice};
+use crate::io::{BackendChoice, Switch};
 use std::fmt::Display;
 
 /// One option.
@@ -81,8 +81,8 @@ pub(crate) const KEYS: &[Key] = &[
     plain!("mailbox_requests_max", config.mailbox_requests_max),
     Key {
         name: "mapped",
-        get: |o| name_of(&MAPPED, o.more.mapped),
-        set: |o, v| put(&mut o.more.mapped, one_of(&MAPPED, v)),
+        get: |o| name_of(&SWITCHES, o.more.mapped),
+        set: |o, v| put(&mut o.more.mapped, one_of(&SWITCHES, v)),
     },
     plain!("mapped_bytes_max", more.mapped_bytes_max),
     plain!("mappings_max", more.mappings_max),
@@ -117,8 +117,8 @@ const BACKENDS: [(&str, BackendChoice); 3] = [
     ("plain", BackendChoice::Plain),
 ];
 
-const MAPPED: [(&str, MappedChoice); 3] =
-    [("auto", MappedChoice::Auto), ("on", MappedChoice::On), ("off", MappedChoice::Off)];
+const SWITCHES: [(&str, Switch); 3] =
+    [("auto", Switch::Auto), ("on", Switch::On), ("off", Switch::Off)];
 
 fn name_of<T: Copy + PartialEq>(choices: &[(&str, T)], choice: T) -> String {
     choices.iter().find(|(_, known)| *known == choice).map_or("auto", |(name, _)| name).into()

@@ -6,7 +6,7 @@ use super::SettingsChange;
 use super::keys::{self, KEYS};
 use super::{Config, PartitionSettings, in_range};
 use crate::error::{Error, Result};
-use crate::io::{MappedChoice, MappingOptions};
+use crate::io::{MappingOptions, Switch};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ pub(crate) struct MoreOptions {
     /// Whether small appends and reads go through mapped files, without a system call. `auto` maps both on ext4 and tmpfs, and only reads on
     /// XFS. `on` maps appends on XFS too. With `off` nothing is mapped, and the engine installs no handler for SIGBUS. The variable
     /// `LOGLANE_MAPPED` overrides `auto`.
-    pub(crate) mapped: MappedChoice,
+    pub(crate) mapped: Switch,
     /// The engine maps no file while all engines of the process together have this many mappings, or a quarter of `vm.max_map_count`. Half of
     /// them are for reads and half for appends. Past the limit it uses system calls, and busy segments take the mappings of idle ones.
     pub(crate) mappings_max: u32,

@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::Switch;
 use super::budget::Limits;
 use super::memory::memory_bytes;
 use super::sigbus::{self, GUARDS_MAX};
@@ -19,29 +20,21 @@ const EXT4: u64 = 0xef53;
 const XFS: u64 = 0x5846_5342;
 const TMPFS: u64 = 0x0102_1994;
 
-/// Overrides [`MappedChoice::Auto`]: `off` or `on`.
+/// Overrides [`Switch::Auto`]: `off` or `on`.
 const MAPPED_VARIABLE: &str = "LOGLANE_MAPPED";
 /// Most memory for windows, and the part of all memory that they get.
 const WINDOW_BYTES_MAX: u64 = 256 << 20;
 const WINDOW_PART: u64 = 32;
 
-/// What the host asks for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum MappedChoice {
-    /// As `On`, but appends are not mapped on XFS. There the first store after each writeback faults once the file system has shut down
-    /// (`xfs_buffered_write_iomap_begin` in fs/xfs/xfs_iomap.c), or is full while a copy shares the block. The handler of SIGBUS survives that,
-    /// but a host can take it away, and so events as ordinary as these should not depend on it.
-    Auto,
-    /// Small appends and reads are mapped on ext4, XFS and tmpfs.
-    On,
-    /// Nothing is mapped, and no handler is installed.
-    Off,
-}
-
 /// The settings of an engine for mapped files.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MappingOptions {
-    pub(crate) choice: MappedChoice,
+    /// `On` maps small appends and reads on ext4, XFS and tmpfs, and `Off` maps nothing and installs no handler.
+    ///
+    /// `Auto` maps no appends on XFS. There the first store after each writeback faults once the file system has shut down
+    /// (`xfs_buffered_write_iomap_begin` in fs/xfs/xfs_iomap.c), or is full while a copy shares the block. The handler of SIGBUS survives that,
+    /// but a host can take it away, and so events as ordinary as these should not depend on it.
+    pub(crate) choice: Switch,
     pub(crate) count_max: u32,
     pub(crate) bytes_max: u64,
 }
@@ -49,7 +42,7 @@ pub(crate) struct MappingOptions {
 impl MappingOptions {
     /// An eighth of the kernel's default for `vm.max_map_count`, and a quarter of the smallest address space of arm64, which has 39 bits.
     pub(crate) const DEFAULT: MappingOptions =
-        MappingOptions { choice: MappedChoice::Auto, count_max: 8192, bytes_max: 128 << 30 };
+        MappingOptions { choice: Switch::Auto, count_max: 8192, bytes_max: 128 << 30 };
     /// The largest `count_max`.
     pub(crate) const COUNT_MAX: u32 = GUARDS_MAX;
 }
@@ -87,7 +80,7 @@ impl MmapPolicy {
                 }
             });
         let windows = mmap_reads.clone().and_then(|choice| match (choice, file_system) {
-            (MappedChoice::Auto, Ok(XFS)) => Err(
+            (Switch::Auto, Ok(XFS)) => Err(
                 "XFS raises SIGBUS for mapped appends when it stops or fills up; the option mapped=on maps them anyway"
                     .into(),
             ),
@@ -115,10 +108,8 @@ impl MmapConstraints {
     /// For files in a directory, on a budget of their own. `None` where nothing is mapped; then the test is skipped.
     #[cfg(test)]
     pub(super) fn apart(dir: &Path, count_max: u32, bytes_max: u64) -> Option<MmapConstraints> {
-        let mmap_policy = MmapPolicy::new(
-            dir,
-            MappingOptions { choice: MappedChoice::On, ..MappingOptions::DEFAULT },
-        );
+        let mmap_policy =
+            MmapPolicy::new(dir, MappingOptions { choice: Switch::On, ..MappingOptions::DEFAULT });
         mmap_policy.windows.inspect_err(|reason| crate::skip::skipped(reason)).ok()?;
         Some(MmapConstraints {
             limits: Limits::apart(count_max, bytes_max),
@@ -132,11 +123,11 @@ fn type_of(found: &rustix::fs::StatFs) -> u64 {
 }
 
 /// The choice that holds, or who has turned mappings off.
-fn choose(choice: MappedChoice, variable: Option<&str>) -> Result<MappedChoice, String> {
+fn choose(choice: Switch, variable: Option<&str>) -> Result<Switch, String> {
     match (choice, variable) {
-        (MappedChoice::Off, _) => Err("the option mapped=off asks for it".into()),
-        (MappedChoice::Auto, Some("off")) => Err(format!("{MAPPED_VARIABLE}=off asks for it")),
-        (MappedChoice::Auto, Some("on")) => Ok(MappedChoice::On),
+        (Switch::Off, _) => Err("the option mapped=off asks for it".into()),
+        (Switch::Auto, Some("off")) => Err(format!("{MAPPED_VARIABLE}=off asks for it")),
+        (Switch::Auto, Some("on")) => Ok(Switch::On),
         _ => Ok(choice),
     }
 }
@@ -156,7 +147,7 @@ fn check_kernel() -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use super::MappedChoice::{Auto, Off, On};
+    use super::Switch::{Auto, Off, On};
     use super::*;
 
     #[test]

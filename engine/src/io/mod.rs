@@ -62,7 +62,7 @@ pub(crate) use limit::file_bytes_max;
 pub use lock::DirLock;
 pub(crate) use lock::LockStatus;
 pub(crate) use memory::free_memory_bytes;
-pub(crate) use mmap_policy::{MappedChoice, MappingOptions};
+pub(crate) use mmap_policy::MappingOptions;
 pub(crate) use mmap_read::MmapReads;
 #[doc(hidden)]
 pub use ownership::{create_new, open_or_create};
@@ -546,6 +546,17 @@ pub enum BackendChoice {
     IoUring,
     /// Plain calls.
     Plain,
+}
+
+/// What the host asks of an optional way to reach the disk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Switch {
+    /// The engine decides.
+    Auto,
+    /// Wherever it can be done.
+    On,
+    /// Never.
+    Off,
 }
 
 /// Picks a backend for the file system of `dir`. The environment variable `LOGLANE_BACKEND` (`auto`,
