@@ -119,6 +119,8 @@ const ROWS: &[Row] = &[
         cleaner_rate, put_cleaner_rate),
     row("log.retention.check.interval.ms", Kind::Long(1), "The broker looks for old records to delete this often.",
         |o| o.engine("retention_check_interval_ms"), |o, v| o.set_engine("retention_check_interval_ms", v, 100..=DAY_MS)),
+    row("loglane.direct.writes", Kind::OneOf(&["auto", "on", "off"]), "Whether heavy loads are written past the journal and the page cache: the engine's setting `direct_writes`.",
+        |o| o.engine("direct_writes"), |o, v| { o.engine_settings.insert("direct_writes", v.to_ascii_lowercase()); Some(()) }),
     row("loglane.mapped", Kind::OneOf(&["auto", "on", "off"]), "Whether small appends and reads go through mapped files: the engine's setting `mapped`.",
         |o| o.engine("mapped"), |o, v| { o.engine_settings.insert("mapped", v.to_ascii_lowercase()); Some(()) }),
     row("loglane.mapped.bytes.max", Kind::Long(0), "The most address space for mapped files: the engine's setting `mapped_bytes_max`.",

@@ -65,6 +65,11 @@ pub(crate) const KEYS: &[Key] = &[
     plain!("compaction_bytes_per_s", config.compaction_bytes_per_s),
     plain!("compaction_interval_ms", config.compaction_interval_ms),
     plain!("compaction_memory_bytes", config.compaction_memory_bytes),
+    Key {
+        name: "direct_writes",
+        get: |o| name_of(&SWITCHES, o.more.direct_writes),
+        set: |o, v| put(&mut o.more.direct_writes, one_of(&SWITCHES, v)),
+    },
     plain!("file_delete_delay_ms", config.file_delete_delay_ms),
     Key {
         name: "host_driven",

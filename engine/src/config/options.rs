@@ -58,6 +58,9 @@ pub(crate) struct MoreOptions {
     pub(crate) mappings_max: u32,
     /// The same limit for the address space of the mappings. Under `RLIMIT_AS` they take at most an eighth of what the program has left.
     pub(crate) mapped_bytes_max: u64,
+    /// Whether durable appends go to their segments by direct I/O, past the journal and the page cache, on ext4 and XFS. `auto` does so under a
+    /// heavy load on a partition that nobody has read for ten seconds. `on` does so under any load, also for partitions that are read.
+    pub(crate) direct_writes: Switch,
 }
 
 impl Default for MoreOptions {
@@ -71,6 +74,7 @@ impl Default for MoreOptions {
             mapped: MappingOptions::DEFAULT.choice,
             mappings_max: MappingOptions::DEFAULT.count_max,
             mapped_bytes_max: MappingOptions::DEFAULT.bytes_max,
+            direct_writes: Switch::Auto,
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::checkpointer::Checkpointer;
 use crate::config::Config;
 use crate::deleter::FileDeleter;
 use crate::error::{Error, Result};
-use crate::io::{Disk, HealthProbe};
+use crate::io::{Disk, HealthProbe, Switch};
 use crate::journal::FileMaker;
 use crate::kv::Store;
 use crate::registry::Registry;
@@ -21,6 +21,7 @@ use std::time::Duration;
 /// What shards are made from.
 pub(super) struct Shards<'a> {
     pub(super) config: &'a Config,
+    pub(super) direct_writes: Switch,
     pub(super) disk: &'a Arc<dyn Disk>,
     pub(super) number: u64,
     pub(super) outstanding: &'a Arc<Outstanding>,
@@ -62,6 +63,7 @@ impl Shards<'_> {
                 },
                 outstanding: Arc::clone(self.outstanding),
                 checkpoint_interval: Duration::from_millis(self.config.checkpoint_interval_ms),
+                direct_writes: self.direct_writes,
                 files: FileMaker {
                     disk: Arc::clone(self.disk),
                     clock: Arc::clone(&self.config.clock),

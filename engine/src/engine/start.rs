@@ -297,6 +297,7 @@ impl Engine {
         let old_journals = Arc::new(AtomicBool::new(unread));
         let shards = Shards {
             config: &config,
+            direct_writes: more.direct_writes,
             disk: &disk,
             number: session.number,
             outstanding: &outstanding,

@@ -501,7 +501,7 @@ impl Core {
         if let Some(error) = reaped.lost.take() {
             return Err(Error::io("write the journal of", &self.dir, error));
         }
-        for (token, result) in reaped.synced.drain(..) {
+        for crate::io::Done { token, result, .. } in reaped.synced.drain(..) {
             result.map_err(|e| Error::io("sync a segment in", &self.dir, e))?;
             let number = usize::try_from(token).unwrap_or(usize::MAX);
             let Some(log) = self.logs.get_mut(&number) else { continue };

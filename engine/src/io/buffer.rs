@@ -19,8 +19,8 @@ pub struct Buffer {
     len: usize,
     /// The ring that knows it already, and its number there.
     registered: Option<(u64, u16)>,
-    /// `memory` is a part of this, and no other buffer has the same part.
-    _allocation: Arc<Allocation>,
+    /// `memory` is a part of this, and no other buffer has the same part. Without one the capacity is 0.
+    _allocation: Option<Arc<Allocation>>,
 }
 
 /// The memory of one or more buffers, filled with zeros.
@@ -83,7 +83,7 @@ impl Buffer {
             capacity,
             len: 0,
             registered: None,
-            _allocation: Arc::clone(&allocation),
+            _allocation: Some(Arc::clone(&allocation)),
         };
         (0..count.into()).map(part).collect()
     }
@@ -136,6 +136,15 @@ impl Buffer {
         self.as_mut_slice().get_mut(from..).unwrap_or_default().copy_from_slice(bytes);
     }
 
+    /// Makes room for `more` bytes and their padding. A buffer that grows is no longer registered.
+    pub(crate) fn reserve(&mut self, more: usize) {
+        if more > self.room() {
+            let mut larger = Buffer::new((self.len + more).max(self.capacity + self.capacity / 2));
+            larger.extend_from_slice(self.as_slice());
+            *self = larger;
+        }
+    }
+
     /// Forgets the bytes from `len` on.
     pub fn truncate(&mut self, len: usize) {
         self.len = self.len.min(len);
@@ -172,6 +181,14 @@ impl Buffer {
     fn set_len(&mut self, len: usize) {
         assert!(len <= self.capacity, "{len} bytes into a buffer of {}", self.capacity);
         self.len = len;
+    }
+}
+
+/// A buffer without memory.
+impl Default for Buffer {
+    fn default() -> Buffer {
+        let memory = NonNull::dangling();
+        Buffer { memory, capacity: 0, len: 0, registered: None, _allocation: None }
     }
 }
 

@@ -255,6 +255,10 @@ impl File for FaultyFile {
         self.inner.look_by(mmap_reads);
     }
 
+    fn writes_in_place(&self) -> bool {
+        self.inner.writes_in_place()
+    }
+
     fn fd(&self) -> Option<BorrowedFd<'_>> {
         self.inner.fd()
     }

@@ -118,6 +118,11 @@ impl MmapConstraints {
     }
 }
 
+/// True on ext4 and XFS.
+pub(super) fn writes_in_place(file: &File) -> bool {
+    rustix::fs::fstatfs(file).is_ok_and(|found| matches!(type_of(&found), EXT4 | XFS))
+}
+
 fn type_of(found: &rustix::fs::StatFs) -> u64 {
     found.f_type as u64 & 0xffff_ffff
 }

@@ -294,6 +294,11 @@ pub trait File: Send + Sync + Debug {
     fn has_cheap_reads(&self) -> bool {
         false
     }
+    /// True if its file system overwrites blocks in place, and takes direct writes while others read through the page cache.
+    #[doc(hidden)]
+    fn writes_in_place(&self) -> bool {
+        false
+    }
     /// The descriptor, for sendfile and splice; none on a simulated disk.
     fn fd(&self) -> Option<BorrowedFd<'_>>;
     /// The number of a simulated disk's file: its lane must know the file behind the trait.

@@ -379,6 +379,10 @@ impl File for StdFile {
         transfer::read_passing_at(self.file.as_fd(), buf, position)
     }
 
+    fn writes_in_place(&self) -> bool {
+        super::mmap_policy::writes_in_place(&self.file)
+    }
+
     fn fd(&self) -> Option<BorrowedFd<'_>> {
         Some(self.file.as_fd())
     }

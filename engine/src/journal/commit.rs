@@ -13,7 +13,7 @@
 use super::growth::{FileMaker, Growth};
 use super::{EntryRef, Journal, JournalFiles, Mark};
 use crate::error::Result;
-use crate::io::{Done, FileRef, HealthProbe, Lane, Op};
+use crate::io::{Buffer, Done, FileRef, HealthProbe, Lane, Op};
 use crate::planted::{Bug, planted};
 use std::collections::BTreeSet;
 use std::io;
@@ -53,8 +53,8 @@ pub(crate) struct Reaped {
     pub(crate) marks: Vec<(usize, Mark)>,
     /// The journal has failed just now: it makes nothing durable any more.
     pub(crate) lost: Option<io::Error>,
-    /// Syncs that are over, by their tokens.
-    pub(crate) synced: Vec<(u64, io::Result<()>)>,
+    /// Syncs and direct writes that are over, by their tokens.
+    pub(crate) synced: Vec<Done>,
 }
 
 impl Committer {
@@ -171,6 +171,13 @@ impl Committer {
         self.lane.submit(Op::SyncData(file), token | sync_round(&self.health_probe));
     }
 
+    /// Starts a direct write to a segment. It changes metadata, so it is checked and comes back as a sync does.
+    pub(crate) fn write(&mut self, file: FileRef, buffer: Buffer, position: u64, token: u64) {
+        debug_assert!(token < 1 << SYNC_BITS, "the rest says when the write began");
+        let write = Op::WriteDurable { file, buffer, position };
+        self.lane.submit(write, token | sync_round(&self.health_probe));
+    }
+
     /// Fails if syncs may have succeeded and done nothing; see `io/fs_health.rs`.
     pub(crate) fn check_fs_health(&mut self) -> io::Result<()> {
         self.health_probe.check()
@@ -197,7 +204,7 @@ impl Committer {
                     health_probe && token & !token_bits == sync_round(&self.health_probe);
                 let stopped = || Err(io::ErrorKind::ReadOnlyFilesystem.into());
                 let result = if health_probe { result } else { result.and_then(|()| stopped()) };
-                reaped.synced.push((token & token_bits, result));
+                reaped.synced.push(Done { token: token & token_bits, result, buffer });
             }
         }
         any

@@ -80,6 +80,7 @@ impl Log {
         let failed = if self.left_alone.is_some() { Ok(()) } else { self.check_usable() };
         self.failed = Some("close");
         self.active.mapped.forget();
+        self.active.direct.close();
         self.active.file = None;
         for segment in self.shared.segments.load().iter() {
             segment.close_file();
@@ -88,7 +89,7 @@ impl Log {
     }
 
     /// Counts everything written so far as synced, or as lost by a failed sync.
-    fn take_shared_sync(&mut self, synced: SharedSync) -> Result<()> {
+    pub(super) fn take_shared_sync(&mut self, synced: SharedSync) -> Result<()> {
         for _ in self.begin_sync()? {
             self.on_synced(synced.map_err(io::Error::from_raw_os_error));
         }

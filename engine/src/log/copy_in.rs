@@ -293,10 +293,7 @@ impl Log {
             // A sync failed, and the published bytes have a file of their own since.
             return;
         }
-        self.active.cut_back = true;
-        if let Err(cut) = copy.file.set_len(copy.position.into()) {
-            self.on_not_cut(&cut);
-        }
+        self.cut_back(&copy.file);
     }
 
     pub(super) fn mismatch(&self, expected: i64, found: i64) -> Error {

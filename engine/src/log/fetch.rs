@@ -107,6 +107,7 @@ impl LogShared {
         options: &FetchOptions,
         blocking: Blocking,
     ) -> Result<Lease> {
+        self.note_read();
         self.with_segments(|segments| self.fetch_from(segments, offset, options, blocking))
             .inspect_err(|error| self.note_error(error))
     }

@@ -45,6 +45,7 @@ impl Log {
             self.active.mapped = MappedEnd::default();
             self.active.written_back = 0;
         }
+        self.active.direct.close();
         // Index files are built anew from the log if a crash comes; a close writes them again.
         self.active.entries_on_disk = (0, 0);
         self.on_aborted_doubtful();

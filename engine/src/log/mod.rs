@@ -22,6 +22,7 @@ mod check;
 mod close;
 mod contents;
 mod copy_in;
+mod direct;
 mod epochs;
 mod fast_path;
 mod fetch;
@@ -55,6 +56,7 @@ mod write;
 
 pub(crate) use close::SharedSync;
 pub(crate) use copy_in::{CopyAdmission, CopyRequest, Gate, Incoming, Reservation};
+pub(crate) use direct::DirectEnd;
 pub(crate) use epochs::Epochs;
 pub(crate) use fast_path::FastBatch;
 pub(crate) use fetch::Blocking;
@@ -111,6 +113,8 @@ pub(crate) struct ActiveSegment {
     pub(crate) cut_back: bool,
     /// The end of its file, while it gets many small appends.
     pub(crate) mapped: MappedEnd,
+    /// The end of its file, while it gets direct writes.
+    pub(crate) direct: DirectEnd,
 }
 
 /// The writer of one partition. One shard owns it.
@@ -230,6 +234,7 @@ impl Log {
             + memory::array::<(i32, i64)>(self.epochs.entries().len())
             + memory::array::<RetiredSegment>(self.retired.capacity())
             + self.sync.memory_bytes()
+            + self.active.direct.memory_bytes()
             + kept as u64;
         memory.producers += self.producers.memory_bytes();
     }
@@ -406,6 +411,11 @@ impl Log {
             .disk
             .open(path, OpenMode::ReadWrite)
             .map_err(|e| Error::io("open for writing", path, e))?;
+        if self.active.mapped.forget() {
+            // The space is that of a killed process, whose last direct write may still be under way. A truncation waits for that
+            // (`inode_dio_wait`), where an append would be overwritten.
+            file.set_len(self.active.bytes.into()).map_err(|e| Error::io("cut", path, e))?;
+        }
         self.active.segment.pin_file(Arc::clone(&file), &self.shared.open_files);
         self.active.file = Some(Arc::clone(&file));
         Ok(file)
@@ -415,6 +425,7 @@ impl Log {
     /// takes it for the log's. True if the file had reserved space.
     fn release_end(&mut self) -> Result<bool> {
         self.lookahead = None;
+        self.active.direct.close();
         if !self.active.mapped.forget() {
             return Ok(false);
         }
@@ -433,15 +444,21 @@ impl Log {
         Ok(())
     }
 
-    /// Unmaps the end of the active segment if nothing was appended for a while.
+    /// Releases the end of the active segment if nothing was written there for a while.
     pub(crate) fn rest_end(&mut self) {
-        if self.active.mapped.is_idle()
+        let is_idle = self.active.direct.has_rested() && !self.active.mapped.is_mapped();
+        if (is_idle || self.active.mapped.is_idle())
             && self.check_usable().is_ok()
-            && !self.is_copying_in()
+            && !self.is_tail_taken()
             && let Err(error) = self.leave_end()
         {
             tracing::debug!(partition = %self.shared.name, %error, "cannot release the preallocated end of the segment");
         }
+    }
+
+    /// True while a copy or a direct write is under way behind the log end. Appends wait for it.
+    pub(crate) fn is_tail_taken(&self) -> bool {
+        self.is_copying_in() || self.active.direct.is_in_flight()
     }
 
     /// After a crash their file may lack the first, or have been emptied in the page cache only.

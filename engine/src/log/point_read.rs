@@ -31,6 +31,7 @@ impl LogShared {
         isolation: Isolation,
         see: RecordVisitor<'_>,
     ) -> Option<i64> {
+        self.note_read();
         let offsets = self.offsets.snapshot();
         let limit = self.limit(isolation, &offsets);
         if offset < offsets.log_start || offset >= limit {

@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::{ActiveSegment, Log, SegmentList};
+use super::{ActiveSegment, DirectEnd, Log, SegmentList};
 use crate::error::{Error, Result};
 use crate::format::{BatchHeader, crc32c};
 use crate::io::{Disk, FileRef, OpenMode, file_bytes_max};
@@ -178,6 +178,7 @@ impl Log {
         self.active.written_back = 0;
         self.active.cut_back = false;
         self.active.mapped = MappedEnd::default();
+        self.active.direct = DirectEnd::default();
         self.on_producers_rolled();
         (old, old_file)
     }
@@ -370,5 +371,6 @@ pub(crate) fn first_segment(
         written_back: 0,
         cut_back: false,
         mapped: MappedEnd::default(),
+        direct: DirectEnd::default(),
     })
 }

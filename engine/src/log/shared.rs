@@ -58,6 +58,8 @@ pub(crate) struct LogShared {
     pub(crate) lease_fence: Arc<LeaseFence>,
     /// The log has failed, perhaps in a truncation, whose end nobody needs to wait for then.
     pub(crate) has_failed: AtomicBool,
+    /// Records were read since the shard last asked. It keeps the appends of such a log in the page cache.
+    pub(crate) was_read: AtomicBool,
     /// Bytes appended since the log was opened.
     pub(crate) appended: AtomicI64,
     /// The fetches and other waits that are registered on this log.
@@ -97,6 +99,14 @@ impl LogShared {
     pub(crate) fn owes_deletion(&self) -> bool {
         let second = self.segments.load().get(1).map(|segment| segment.base_offset());
         second.is_some_and(|base| base <= self.offsets.snapshot().log_start)
+    }
+
+    /// Notes a read. It stores only the first one, so that readers share the cache line.
+    #[inline]
+    pub(super) fn note_read(&self) {
+        if !self.was_read.load(Ordering::Relaxed) {
+            self.was_read.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Adds the bytes of memory of the readers' side.

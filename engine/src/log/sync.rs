@@ -100,6 +100,11 @@ impl SyncState {
         self.bytes += bytes;
     }
 
+    /// A direct write has put the active segment on disk up to this offset.
+    pub(super) fn written_directly(&mut self, up_to: i64) {
+        self.covered = up_to;
+    }
+
     pub(super) fn index_written(&mut self, base_offset: i64, offsets: FileRef, times: FileRef) {
         self.index_files.extend([(base_offset, offsets), (base_offset, times)]);
     }
@@ -159,13 +164,14 @@ impl Log {
     pub(crate) fn files(&self) -> usize {
         let sealed = self.sync.sealed.iter().filter(|(_, file)| file.is_some()).count();
         let running = self.sync.running.as_ref().map_or(0, |running| running.operations);
-        usize::from(self.active.file.is_some()) + sealed + self.sync.index_files.len() + running
+        let active = usize::from(self.active.file.is_some()) + self.active.direct.files();
+        active + sealed + self.sync.index_files.len() + running
     }
 
     /// Closes the active segment's file, to be opened again by the next append. Not while it has
     /// bytes that are not synced: a descriptor opened later might not be told that they failed.
     pub(crate) fn release_file(&mut self) -> bool {
-        let busy = self.is_unsynced() || self.is_syncing() || self.is_copying_in();
+        let busy = self.is_unsynced() || self.is_syncing() || self.is_tail_taken();
         if busy || self.active.file.is_none() || self.leave_end().is_err() || self.sync.has_files()
         {
             return false;
@@ -199,8 +205,9 @@ impl Log {
             }
         }
         let dir = &self.shared.dir;
-        let any =
-            active.is_some() || !self.sync.index_files.is_empty() || !self.sync.sealed.is_empty();
+        let any = self.is_unsynced() && self.active.bytes > 0
+            || !self.sync.index_files.is_empty()
+            || !self.sync.sealed.is_empty();
         let names = match self.sync.names_changed && any {
             true => {
                 Some(self.disk.open(dir, OpenMode::Read).map_err(|e| Error::io("open", dir, e))?)
@@ -222,6 +229,7 @@ impl Log {
         if files.is_empty() {
             self.shared.offsets.advance_synced(up_to);
             self.shared.notify_durable();
+            self.journalled.on_synced(up_to, Some(self.active.bytes));
         } else {
             self.sync.running = Some(SyncInFlight {
                 up_to,

@@ -16,6 +16,7 @@ use super::Log;
 use super::roll::Span;
 use crate::error::{Error, Result};
 use crate::format::{BatchFault, BatchHeader, stamp};
+use crate::io::{Buffer, FileRef};
 use crate::journal::Ahead;
 use crate::memory;
 use crate::offset::{LeaderEpoch, Offset};
@@ -71,7 +72,10 @@ pub(crate) struct Written {
 
 /// A shard's buffer for what its logs are about to write: each has a stretch of it.
 pub(crate) struct Staging<R> {
-    bytes: Vec<u8>,
+    /// Aligned, so that a direct write needs no second copy.
+    pub(super) bytes: Buffer,
+    /// More than this is written in several parts.
+    bytes_max: usize,
     /// Header and position in the segment of each batch in `bytes`.
     batches: Vec<(BatchHeader, u32)>,
     /// The replies. Each is taken out as soon as its result is known.
@@ -83,17 +87,22 @@ pub(crate) struct Staging<R> {
 
 impl<R> Default for Staging<R> {
     fn default() -> Staging<R> {
+        Staging::new(STAGING_BYTES)
+    }
+}
+
+impl<R> Staging<R> {
+    pub(crate) fn new(bytes_max: usize) -> Staging<R> {
         Staging {
-            bytes: Vec::new(),
+            bytes: Buffer::default(),
+            bytes_max,
             batches: Vec::new(),
             replies: Vec::new(),
             spent: Vec::new(),
             spent_bytes: 0,
         }
     }
-}
 
-impl<R> Staging<R> {
     /// Bytes of memory beside itself.
     pub(crate) fn memory_bytes(&self) -> u64 {
         memory::array::<u8>(self.bytes.capacity())
@@ -104,7 +113,7 @@ impl<R> Staging<R> {
 
     /// True if more should be written before more is staged.
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes.len() >= STAGING_BYTES
+        self.bytes.len() >= self.bytes_max
     }
 
     /// Forgets all of it; everything staged has been finished.
@@ -316,7 +325,7 @@ impl Log {
             return Err(self.shared.space.error());
         }
         let length = staged.bytes().len();
-        let full = length > 0 && length + span.bytes > STAGING_BYTES;
+        let full = length > 0 && length + span.bytes > staging.bytes_max;
         let first = staging.batches.get(staged.from.batches);
         let first = first.map(|(header, _)| header.max_timestamp);
         let roll_due = self.is_roll_due(length as u64, first, span);
@@ -373,8 +382,9 @@ impl Log {
         let mut first = None;
         let mut epoch = 0;
         let start = staging.bytes.len();
+        staging.bytes.reserve(bytes.len());
         staging.bytes.extend_from_slice(bytes);
-        let mut rest = staging.bytes.get_mut(start..).unwrap_or_default();
+        let mut rest = staging.bytes.as_mut_slice().get_mut(start..).unwrap_or_default();
         let before = u32::try_from(staged.bytes().len()).unwrap_or(u32::MAX);
         let mut position = self.active.bytes + before;
         while !rest.is_empty() {
@@ -488,7 +498,7 @@ impl Log {
         staged: &mut Staged,
         ahead: Option<&mut dyn Ahead>,
     ) {
-        let bytes = staging.bytes.get(staged.bytes()).unwrap_or_default();
+        let bytes = staging.bytes.as_slice().get(staged.bytes()).unwrap_or_default();
         let (position, log_end) = (self.active.bytes, self.shared.offsets.log_end());
         staged.handed_over = !bytes.is_empty()
             && self.is_journalled()
@@ -503,16 +513,27 @@ impl Log {
         staged: &mut Staged,
         outcomes: &mut Vec<WriteOutcome<R>>,
     ) {
-        let bytes = staging.bytes.get(staged.bytes()).unwrap_or_default();
+        let bytes = staging.bytes.as_slice().get(staged.bytes()).unwrap_or_default();
         if bytes.is_empty() {
             return;
         }
-        let (position, log_end) = (self.active.bytes, self.shared.offsets.log_end());
         let result = self.write_bytes(bytes, staged.handed_over);
+        self.conclude_write(result, staging, staged, outcomes);
+    }
+
+    /// Publishes what was staged, or takes it back if its write has failed.
+    pub(super) fn conclude_write<R>(
+        &mut self,
+        result: Result<()>,
+        staging: &mut Staging<R>,
+        staged: &mut Staged,
+        outcomes: &mut Vec<WriteOutcome<R>>,
+    ) {
+        let (position, log_end) = (self.active.bytes, self.shared.offsets.log_end());
         if result.is_ok() {
             let batches = staging.batches.get(staged.from.batches..staged.to.batches);
             self.before_publish();
-            self.publish(batches.unwrap_or_default(), bytes.len(), staged.next_offset);
+            self.publish(batches.unwrap_or_default(), staged.bytes().len(), staged.next_offset);
             self.after_publish();
         } else {
             self.on_producers_failed();
@@ -551,18 +572,23 @@ impl Log {
             }
             return Ok(());
         };
-        self.active.cut_back = true;
-        self.active.mapped.forget();
-        // Bytes past the published end would be taken for a torn tail at the next open, or worse,
-        // for batches: whole ones that nobody was promised.
-        if let Err(cut) = file.set_len(position) {
-            self.on_not_cut(&cut);
-        }
+        self.cut_back(&file);
         let error = Error::io("write", self.active.segment.path(), error);
         if matches!(error, Error::NoSpace { .. }) {
             self.shared.space.ran_out();
         }
         Err(error)
+    }
+
+    /// Truncates the file to what is published. Bytes behind that would be taken for a torn tail at the next open, or worse, for batches:
+    /// whole ones that nobody was promised.
+    pub(super) fn cut_back(&mut self, file: &FileRef) {
+        self.active.cut_back = true;
+        self.active.mapped.forget();
+        self.active.direct.close();
+        if let Err(cut) = file.set_len(self.active.bytes.into()) {
+            self.on_not_cut(&cut);
+        }
     }
 
     pub(super) fn publish(

@@ -39,8 +39,8 @@ use crate::format::BatchFault;
 use crate::io::{Clock, Disk};
 use crate::journal::ReplayedLog;
 use crate::log::{
-    ActiveSegment, AtomicI32Max, CleanedMark, CutPoint, Epochs, KnownHeaders, Log, LogShared,
-    Offsets, RemoteStart, SegmentList, SnapshotTrust, Watchers, create_first,
+    ActiveSegment, AtomicI32Max, CleanedMark, CutPoint, DirectEnd, Epochs, KnownHeaders, Log,
+    LogShared, Offsets, RemoteStart, SegmentList, SnapshotTrust, Watchers, create_first,
 };
 use crate::offset::Offset;
 use crate::segment::{DamagedRange, MappedEnd, OpenFiles, names};
@@ -463,6 +463,7 @@ fn empty_shared(opening: &Opening<'_>, disk: &dyn Disk) -> Result<LogShared> {
         space: Arc::clone(&opening.space),
         cleaned: CleanedMark::new(opening.checkpoints.cleaned),
         has_failed: AtomicBool::new(false),
+        was_read: AtomicBool::new(false),
         indexes_rebuilt: AtomicU32::new(0),
         transactions: Mutex::default(),
         cut_from: AtomicI64::new(-1),
@@ -491,6 +492,7 @@ fn active_of(last: Loaded, now_ms: i64) -> ActiveSegment {
         // An earlier recovery may have cut it, and died before the cut was on disk.
         cut_back: true,
         mapped: MappedEnd::of_file(has_reserve),
+        direct: DirectEnd::default(),
     }
 }
 

@@ -376,6 +376,11 @@ impl MappedEnd {
         self.now.is_some()
     }
 
+    /// The file may have reserved space behind the log from now on.
+    pub(crate) fn is_grown(&mut self) {
+        self.is_longer = true;
+    }
+
     /// The file ends where the log does now.
     pub(crate) fn is_cut(&mut self) {
         self.is_longer = false;

@@ -161,9 +161,13 @@ impl Shard {
         if now >= self.checkpoints.next_at || (idle && (over_half || is_short)) {
             self.checkpoints.next_at = now + self.checkpoints.interval;
             self.states.due |= self.states.store.wants_checkpoint();
+            if self.direct.is_idle() {
+                self.direct.shrink();
+            }
             for (slot, owned) in self.logs.iter_mut().enumerate() {
                 let Some(owned) = owned else { continue };
                 owned.log.rest_end();
+                self.checkpoints.count(owned);
                 if owned.log.is_unsynced() {
                     self.commit.due().insert(slot);
                 } else if is_short && owned.log.release_file() {

@@ -7,20 +7,24 @@
 #![forbid(unsafe_code)]
 
 use super::checkpoint::Share;
+use super::direct::DIRECT_TOKEN;
 use super::journal_bypass::JournalBypass;
 use super::kv::{ChangeRequest, STATE_TOKEN};
 use super::tick::Shard;
 use super::{Answers, AppendInfo, AppendReply, Promise, Reply, Slot};
 use crate::error::Error;
 use crate::events::EventKind;
+use crate::io::Done;
 use crate::journal::{self, Availability, Sink};
 use crate::log::{AppendRequest, Log, SyncOutcome};
 use crate::offset::Offset;
+use std::collections::VecDeque;
+use std::time::Duration;
 
 /// A log that the shard owns, with its queued appends and its waiters.
 pub(super) struct OwnedLog {
     pub(super) log: Box<Log>,
-    pub(super) queue: Vec<AppendRequest<AppendReply>>,
+    pub(super) queue: VecDeque<AppendRequest<AppendReply>>,
     pub(super) waiters: Vec<Waiter>,
     /// Its unsynced bytes and open files, as they were last counted.
     pub(super) share: Share,
@@ -31,6 +35,8 @@ pub(super) struct OwnedLog {
     /// The changes written so far are durable when all below this number are.
     pub(super) changed_below: u64,
     pub(super) journal_bypass: JournalBypass,
+    /// Until then it counts as read, and gets no direct writes.
+    pub(super) is_read_until: Duration,
 }
 
 /// A request that waits for an offset to become durable.
@@ -53,13 +59,14 @@ impl OwnedLog {
     pub(super) fn new(log: Box<Log>) -> OwnedLog {
         OwnedLog {
             log,
-            queue: Vec::new(),
+            queue: VecDeque::new(),
             waiters: Vec::new(),
             share: Share::default(),
             changes: Vec::new(),
             changed: Vec::new(),
             changed_below: 0,
             journal_bypass: JournalBypass::default(),
+            is_read_until: Duration::ZERO,
         }
     }
 
@@ -162,10 +169,12 @@ impl Shard {
         if let Some(error) = reaped.lost.take() {
             self.on_journal_lost(&error);
         }
-        for (token, result) in reaped.synced.drain(..) {
+        for Done { token, result, buffer } in reaped.synced.drain(..) {
+            let slot = usize::try_from(token & !DIRECT_TOKEN).unwrap_or(usize::MAX);
             match token {
                 STATE_TOKEN => self.on_changes_synced(result),
-                _ => self.on_synced(usize::try_from(token).unwrap_or(usize::MAX), result),
+                _ if token & DIRECT_TOKEN != 0 => self.on_direct_write(slot, (result, buffer)),
+                _ => self.on_synced(slot, result),
             }
         }
         self.reaped = reaped;

@@ -16,6 +16,7 @@ impl Shard {
         let mut memory = EngineMemory {
             mailboxes: self.receiver.memory_bytes(),
             staging: self.staging.memory_bytes()
+                + self.direct.memory_bytes()
                 + self.spent.memory_bytes()
                 + memory::array::<(Slot, Staged)>(self.staged.capacity()),
             journals: self.commit.journal.memory_bytes()

@@ -24,6 +24,7 @@ mod accumulator;
 mod checkpoint;
 mod commit;
 mod completion;
+mod direct;
 mod journal_bypass;
 mod kv;
 mod lane;
@@ -423,6 +424,7 @@ pub(crate) struct Setup {
     pub(crate) outstanding_max: OutstandingMax,
     pub(crate) outstanding: Arc<Outstanding>,
     pub(crate) checkpoint_interval: Duration,
+    pub(crate) direct_writes: crate::io::Switch,
     /// Where its journal's files come from.
     pub(crate) files: FileMaker,
     /// Journals of earlier sessions are there, which a crash would replay.

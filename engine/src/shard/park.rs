@@ -25,7 +25,7 @@ impl Shard {
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else {
             return Err(closed());
         };
-        if !owned.is_idle() {
+        if !owned.is_idle() || owned.log.is_tail_taken() {
             return Ok(ParkProgress::Busy);
         }
         if owned.changed_below > self.states.durable() {

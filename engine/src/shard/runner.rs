@@ -336,7 +336,7 @@ impl ShardHandle {
         }
         let mut bytes = Some(bytes);
         let appended = self.run_here(|shard| {
-            let bytes = bytes.take_if(|_| shard.is_free() && !shard.is_copying_in(slot))?;
+            let bytes = bytes.take_if(|_| shard.is_free() && !shard.is_tail_taken(slot))?;
             Some(shard.append_here(slot, bytes, origin))
         });
         appended.flatten().ok_or_else(|| bytes.unwrap_or_default())

@@ -4,6 +4,7 @@
 
 use super::checkpoint::Checkpoints;
 use super::commit::{OwnedLog, Waiter, WaiterKind, fail_waiters};
+use super::direct::{DirectWrites, WritePath};
 use super::journal_bypass::{BypassLimit, Load};
 use super::kv::KvChanges;
 use super::mailbox::Receiver;
@@ -22,6 +23,7 @@ use crate::journal::{Ahead, Availability, Committer, Reaped, Sink};
 use crate::log::{AppendRequest, Log, Staged, Staging, WriteOutcome};
 use crate::offset::Offset;
 use crate::planted::{Bug, planted};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -67,12 +69,13 @@ pub(crate) struct Shard {
     pub(super) staged: Vec<(Slot, Staged)>,
     /// Partitions written to in this turn.
     pub(super) writes: usize,
-    outcomes: Vec<WriteOutcome<AppendReply>>,
+    pub(super) outcomes: Vec<WriteOutcome<AppendReply>>,
     pub(super) answers: Answers,
     /// Scratch space for what comes back from the disk.
     pub(super) reaped: Reaped,
     pub(super) checkpoints: Checkpoints,
     bypass_limit: BypassLimit,
+    pub(super) direct: DirectWrites,
     pub(super) states: KvChanges,
     pub(super) old_journals: Arc<AtomicBool>,
     pub(super) inflight_bytes: Arc<AtomicU64>,
@@ -82,8 +85,8 @@ pub(crate) struct Shard {
     pub(super) dir_fence: Arc<DirFence>,
     retired: RetiredSink,
     pub(super) store_recovery_points: StoreRecoveryPoints,
-    /// None where a host runs the shard: its appends come from the same thread.
-    burst_polls: u32,
+    /// How often it polls for a further append. 0 where a host runs the shard, whose appends come from the same thread.
+    pub(super) burst_polls: u32,
     stopping: bool,
 }
 
@@ -122,6 +125,7 @@ impl Shard {
                 now,
             ),
             bypass_limit: BypassLimit::default(),
+            direct: DirectWrites::new(setup.direct_writes),
             states: KvChanges::new(setup.state),
             old_journals: setup.old_journals,
             inflight_bytes,
@@ -145,6 +149,12 @@ impl Shard {
         while !shard.stopping {
             let has_work = shard.tick()
                 || match shard.commit.journal.in_flight() {
+                    _ if shard.is_gathering() => {
+                        // The callers that it waits for may need this core.
+                        std::thread::yield_now();
+                        true
+                    }
+                    0 if !shard.direct.is_idle() => false,
                     0 => shard.spin_for_message(runner),
                     _ => history.spin(|| shard.yield_for_frame()),
                 };
@@ -182,6 +192,7 @@ impl Shard {
             && self.sync_due.is_empty()
             && self.cut_due.is_empty()
             && self.commit.is_idle()
+            && self.direct.is_idle()
             && self.states.are_idle()
     }
 
@@ -302,13 +313,13 @@ impl Shard {
             Message::Park(slot, forgets, promise) => promise.answer(self.park(slot, forgets)),
             Message::BeginClose(slot, promise) => {
                 self.cancel_copy_in(slot);
-                self.write_dirty(true);
+                self.write_queued(slot);
                 self.settle(slot);
                 promise.answer(self.with_log(slot, Log::begin_close));
             }
             Message::Close(slot, shared, promise) => {
                 self.cancel_copy_in(slot);
-                self.write_dirty(true);
+                self.write_queued(slot);
                 self.settle(slot);
                 let closed = self.with_log(slot, |log| log.close(shared));
                 self.forget(slot);
@@ -316,7 +327,7 @@ impl Shard {
             }
             Message::Drop(slot, promise) => {
                 self.cancel_copy_in(slot);
-                self.write_dirty(true);
+                self.write_queued(slot);
                 self.settle(slot);
                 self.forget(slot);
                 promise.answer(Ok(()));
@@ -346,7 +357,7 @@ impl Shard {
                 if request.reply.durability == Durability::Durable {
                     self.for_disk_bytes += request.reply.bytes;
                 }
-                owned.queue.push(request);
+                owned.queue.push_back(request);
             }
             None => {
                 self.inflight_bytes.fetch_sub(request.reply.bytes, Ordering::AcqRel);
@@ -357,7 +368,7 @@ impl Shard {
 
     fn flush(&mut self, slot: Slot, promise: Promise<Offset>) {
         // What was queued before the flush is part of it.
-        self.write_dirty(true);
+        self.write_queued(slot);
         self.resume(slot);
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else {
             return promise.answer(Err(closed()));
@@ -377,7 +388,7 @@ impl Shard {
     }
 
     fn sync_sealed(&mut self, slot: Slot, promise: Promise<Offset>) {
-        self.write_dirty(true);
+        self.write_queued(slot);
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else {
             return promise.answer(Err(closed()));
         };
@@ -395,7 +406,7 @@ impl Shard {
         slot: Slot,
         f: impl FnOnce(&mut Log) -> Result<T>,
     ) -> Result<T> {
-        self.write_dirty(true);
+        self.write_queued(slot);
         self.resume(slot);
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else {
             return Err(closed());
@@ -407,6 +418,12 @@ impl Shard {
             (self.retired)(retired);
         }
         result
+    }
+
+    /// Writes the queued appends of a partition now, and those of others as far as they can be.
+    pub(super) fn write_queued(&mut self, slot: Slot) {
+        self.await_direct_write(slot);
+        self.write_dirty(true);
     }
 
     /// Writes what the mailbox brought, partition by partition. Those whose appends are for the disk wait while the journal is busy, unless
@@ -454,6 +471,10 @@ impl Shard {
                 self.finish_staged();
             }
         }
+        if !self.direct.is_idle() {
+            // Those that wait for a buffer get the next one.
+            self.dirty.sort_by_key(|slot| self.direct.has(*slot));
+        }
     }
 
     /// Whether the journal takes a frame now.
@@ -471,8 +492,7 @@ impl Shard {
     /// Puts a partition's appends into the staging buffer, and into the journal if that is `ready`. Unless all must be
     /// written `now`, those for which there are no files left stay in the queue until a sync has closed some.
     fn stage(&mut self, slot: Slot, ready: bool, now: bool) {
-        if self.is_copying_in(slot) {
-            // The tail is a caller's until its copy is finished.
+        if self.is_tail_taken(slot) {
             return self.dirty.push(slot);
         }
         // Changes of values keep their place among the appends.
@@ -480,9 +500,12 @@ impl Shard {
         let owned = self.logs.get(slot).and_then(Option::as_ref);
         let takes_all = now || owned.is_none_or(has_changes);
         let files_max = if takes_all { usize::MAX } else { self.checkpoints.files_of_turn() };
-        let Some(count) = self.choose_appends(slot, ready, takes_all) else {
-            return self.dirty.push(slot);
-        };
+        let path = if takes_all { WritePath::PageCache } else { self.choose_path(slot) };
+        let count = (path != WritePath::Wait).then(|| self.choose_appends(slot, ready, takes_all));
+        let Some(count) = count.flatten() else { return self.dirty.push(slot) };
+        if path == WritePath::Direct {
+            return self.write_directly(slot);
+        }
         self.resume(slot);
         self.write_changes(slot);
         if ready {
@@ -492,20 +515,10 @@ impl Shard {
         let ready = ready && !owned.journal_bypass.is_on();
         let mut sink = Sink { commit: &mut self.commit, owner: slot };
         let ahead: Option<&mut dyn Ahead> = if ready { Some(&mut sink) } else { None };
-        let for_disk_bytes = &mut self.for_disk_bytes;
-        let mut queue = owned.queue.drain(..);
-        let requests = queue.by_ref().take(count).map(|mut request| {
-            *for_disk_bytes -= if is_durable(&request) { request.reply.bytes } else { 0 };
-            if let Reply::Accumulator(to) = &mut request.reply.reply {
-                request.bytes = to.take();
-            }
-            request
-        });
+        let requests = dequeue(&mut owned.queue, count, &mut self.for_disk_bytes);
         let (staging, outcomes) = (&mut self.staging, &mut self.outcomes);
         let staged = owned.log.stage(requests, files_max, staging, ahead, outcomes);
-        let left: Vec<_> = queue.collect();
-        if !left.is_empty() {
-            owned.queue = left;
+        if !owned.queue.is_empty() {
             self.dirty.push(slot);
         }
         self.staged.push((slot, staged));
@@ -578,7 +591,7 @@ impl Shard {
     }
 
     /// Completes the appends that a write has finished, and registers those that wait for durability.
-    fn take_outcomes(&mut self, slot: Slot) {
+    pub(super) fn take_outcomes(&mut self, slot: Slot) {
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
         let mut waits = !owned.waiters.is_empty();
         for WriteOutcome { reply, result } in self.outcomes.drain(..) {
@@ -628,16 +641,20 @@ impl Shard {
         while self.commit.journal.in_flight() > 0
             || self.logs.get(slot).and_then(Option::as_ref).is_some_and(|o| o.log.is_syncing())
         {
-            if !self.reap()
-                && let Err(error) = self.commit.lane.wait(Some(SLEEP_MAX))
-            {
-                tracing::error!(%error, "a shard cannot wait for the disk");
-            }
+            self.reap_or_wait();
         }
     }
 
-    pub(super) fn is_copying_in(&self, slot: Slot) -> bool {
-        self.logs.get(slot).and_then(Option::as_ref).is_some_and(|o| o.log.is_copying_in())
+    pub(super) fn reap_or_wait(&mut self) {
+        if !self.reap()
+            && let Err(error) = self.commit.lane.wait(Some(SLEEP_MAX))
+        {
+            tracing::error!(%error, "a shard cannot wait for the disk");
+        }
+    }
+
+    pub(super) fn is_tail_taken(&self, slot: Slot) -> bool {
+        self.logs.get(slot).and_then(Option::as_ref).is_some_and(|o| o.log.is_tail_taken())
     }
 
     /// What waits for a copy goes on without it.
@@ -663,6 +680,21 @@ impl Shard {
     }
 }
 
-fn is_durable(request: &AppendRequest<AppendReply>) -> bool {
+/// Takes up to `count` appends off a queue, as they are asked for.
+pub(super) fn dequeue<'a>(
+    queue: &'a mut VecDeque<AppendRequest<AppendReply>>,
+    count: usize,
+    for_disk_bytes: &'a mut u64,
+) -> impl Iterator<Item = AppendRequest<AppendReply>> + 'a {
+    std::iter::from_fn(|| queue.pop_front()).take(count).map(|mut request| {
+        *for_disk_bytes -= if is_durable(&request) { request.reply.bytes } else { 0 };
+        if let Reply::Accumulator(to) = &mut request.reply.reply {
+            request.bytes = to.take();
+        }
+        request
+    })
+}
+
+pub(super) fn is_durable(request: &AppendRequest<AppendReply>) -> bool {
     request.reply.durability == Durability::Durable
 }

@@ -36,7 +36,7 @@ impl Shard {
     /// sure that the journal has room for the truncation.
     fn before_cut(&mut self, slot: Slot) -> Result<()> {
         self.cancel_copy_in(slot);
-        self.write_dirty(true);
+        self.write_queued(slot);
         self.journal_cuts();
         self.settle(slot);
         while self.has_waiters(slot) {

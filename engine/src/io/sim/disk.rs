@@ -364,6 +364,10 @@ impl File for SimFile {
         Ok(Box::new(SimWindow { shared, epoch, ino, end: position + length }))
     }
 
+    fn writes_in_place(&self) -> bool {
+        true
+    }
+
     fn fd(&self) -> Option<BorrowedFd<'_>> {
         None
     }

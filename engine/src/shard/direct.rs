@@ -1,0 +1,203 @@
+//! Decides which durable appends a shard writes by direct I/O (`log/direct.rs`), and runs those writes.
+//!
+//! They are the appends that bypass the journal, if many bytes wait and nobody reads the partition. A direct write saves the copy to the page
+//! cache, and the writeback. But a reader at the end of the log would have to wait for the disk, so a partition that is read keeps its appends
+//! in the page cache, which sendfile needs anyway.
+
+#![forbid(unsafe_code)]
+
+use super::tick::{Shard, dequeue, is_durable};
+use super::{AppendReply, Slot};
+use crate::io::{Buffer, Switch};
+use crate::log::{Staged, Staging};
+use std::io;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Marks the token of a direct write; the rest is its partition.
+pub(super) const DIRECT_TOKEN: u64 = 1 << 46;
+/// The most bytes of one write, unless a single request has more.
+const WRITE_BYTES_MAX: usize = 4 << 20;
+/// The most writes that a shard has under way, each with a buffer of its own.
+const WRITES_MAX: usize = if cfg!(test) { 2 } else { 4 };
+/// A partition counts as read for so long after a read.
+const READ_TIME: Duration = Duration::from_secs(10);
+/// A write waits for the callers of the last one for at most this part of the time that that one took.
+const GATHER_PART: u32 = 3;
+const GATHER_MAX: Duration = Duration::from_micros(500);
+
+/// A shard's direct writes.
+pub(super) struct DirectWrites {
+    switch: Switch,
+    in_flight: Vec<DirectWrite>,
+    free: Vec<Staging<AppendReply>>,
+    gather: Option<Gather>,
+}
+
+struct DirectWrite {
+    slot: Slot,
+    staging: Staging<AppendReply>,
+    staged: Staged,
+    requests: usize,
+    began: Duration,
+}
+
+/// Callers that were just answered are likely to append again. Without a wait for them they would split into two groups that take turns, with
+/// twice as many writes.
+struct Gather {
+    slot: Slot,
+    requests: usize,
+    until: Duration,
+}
+
+/// How the queued appends of a partition are written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WritePath {
+    PageCache,
+    Direct,
+    /// Directly, but not yet.
+    Wait,
+}
+
+impl DirectWrites {
+    pub(super) fn new(switch: Switch) -> DirectWrites {
+        DirectWrites { switch, in_flight: Vec::new(), free: Vec::new(), gather: None }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.in_flight.is_empty()
+    }
+
+    pub(super) fn has(&self, slot: Slot) -> bool {
+        self.in_flight.iter().any(|write| write.slot == slot)
+    }
+
+    /// Frees the buffers that no write has.
+    pub(super) fn shrink(&mut self) {
+        self.free = Vec::new();
+    }
+
+    pub(super) fn memory_bytes(&self) -> u64 {
+        let lent = self.in_flight.iter().map(|write| write.staged.bytes().end as u64);
+        self.free.iter().map(Staging::memory_bytes).chain(lent).sum()
+    }
+}
+
+impl Shard {
+    /// Chooses the path of a partition's queued appends. It starts the sync that a direct write needs before it.
+    pub(super) fn choose_path(&mut self, slot: Slot) -> WritePath {
+        if !self.wants_direct_write(slot) {
+            return WritePath::PageCache;
+        }
+        let log_of = |shard: &Shard| {
+            let log = &shard.logs.get(slot)?.as_ref()?.log;
+            Some((log.is_ready_for_direct_write(), log.is_syncing()))
+        };
+        if log_of(self) == Some((false, false)) {
+            self.start_sync(slot);
+        }
+        match log_of(self) {
+            Some((true, _)) if self.direct.in_flight.len() >= WRITES_MAX => WritePath::Wait,
+            Some((true, _)) if self.gathers_for(slot) => WritePath::Wait,
+            Some((true, _)) => WritePath::Direct,
+            Some((false, true)) => WritePath::Wait,
+            _ => WritePath::PageCache,
+        }
+    }
+
+    fn wants_direct_write(&mut self, slot: Slot) -> bool {
+        let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return false };
+        let is_wanted = match self.direct.switch {
+            Switch::Auto if owned.journal_bypass.is_on() => {
+                let now = self.clock.monotonic();
+                if owned.log.shared.was_read.swap(false, Ordering::Relaxed) {
+                    owned.is_read_until = now + READ_TIME;
+                }
+                // A write to new blocks also changes their extents, which only pays for many bytes.
+                let bytes: u64 = owned.queue.iter().map(|request| request.reply.bytes).sum();
+                let is_large = bytes > self.commit.journal.frame_payload_max();
+                now >= owned.is_read_until && is_large
+            }
+            Switch::On => true,
+            Switch::Auto | Switch::Off => false,
+        };
+        is_wanted && owned.queue.iter().all(is_durable) && owned.log.takes_direct_writes()
+    }
+
+    /// True while the shard has to poll for the appends that a direct write waits for.
+    pub(super) fn is_gathering(&mut self) -> bool {
+        self.direct.gather.take_if(|gather| self.clock.monotonic() >= gather.until).is_some()
+            || self.direct.gather.is_some()
+    }
+
+    fn gathers_for(&mut self, slot: Slot) -> bool {
+        let queued = self.logs.get(slot).and_then(Option::as_ref).map_or(0, |o| o.queue.len());
+        self.direct.gather.take_if(|gather| gather.slot == slot && queued >= gather.requests);
+        self.direct.gather.as_ref().is_some_and(|gather| gather.slot == slot)
+    }
+
+    /// Starts a direct write of a partition's queued appends. Those that do not fit stay in the queue.
+    pub(super) fn write_directly(&mut self, slot: Slot) {
+        let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
+        let mut staging = self.direct.free.pop().unwrap_or_else(|| Staging::new(WRITE_BYTES_MAX));
+        let mut bytes = 0;
+        let fitting = owned.queue.iter().take_while(|request| {
+            bytes += request.reply.bytes;
+            bytes <= WRITE_BYTES_MAX as u64
+        });
+        let count = fitting.count().max(1);
+        owned.log.stage_last_block(&mut staging);
+        let files_max = self.checkpoints.files_of_turn();
+        let requests = dequeue(&mut owned.queue, count, &mut self.for_disk_bytes);
+        let staged = owned.log.stage(requests, files_max, &mut staging, None, &mut self.outcomes);
+        if !owned.queue.is_empty() {
+            self.dirty.push(slot);
+        }
+        self.spent.leave(&mut staging.spent);
+        self.writes += 1;
+        match owned.log.begin_direct_write(&staged, &mut staging) {
+            Some(op) => {
+                self.commit.write(op.file, op.buffer, op.position, DIRECT_TOKEN | slot as u64);
+                self.commit.hand_over();
+                let began = self.clock.monotonic();
+                let write = DirectWrite { slot, staging, staged, requests: count, began };
+                self.direct.in_flight.push(write);
+            }
+            None => {
+                owned.log.finish(staged, &mut staging, &mut self.outcomes);
+                staging.clear();
+                self.direct.free.push(staging);
+            }
+        }
+        self.checkpoints.count(owned);
+        self.take_outcomes(slot);
+    }
+
+    pub(super) fn on_direct_write(&mut self, slot: Slot, done: (io::Result<()>, Option<Buffer>)) {
+        let at = self.direct.in_flight.iter().position(|write| write.slot == slot);
+        let Some(write) = at.map(|at| self.direct.in_flight.swap_remove(at)) else { return };
+        let DirectWrite { mut staging, staged, requests, began, .. } = write;
+        let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return };
+        owned.log.finish_direct_write(done, staged, &mut staging, &mut self.outcomes);
+        staging.clear();
+        self.direct.free.push(staging);
+        owned.journal_bypass.on_synced();
+        self.checkpoints.count(owned);
+        let queued: u64 = owned.queue.iter().map(|request| request.reply.bytes).sum();
+        // Only a shard's own thread can poll. With a frame's worth queued, the disk should not wait.
+        if self.burst_polls > 0 && queued < self.commit.journal.frame_payload_max() {
+            let now = self.clock.monotonic();
+            let until = now + (now.saturating_sub(began) / GATHER_PART).min(GATHER_MAX);
+            self.direct.gather =
+                Some(Gather { slot, requests: requests + owned.queue.len(), until });
+        }
+        self.take_outcomes(slot);
+    }
+
+    /// Waits for the direct write of a partition, if it has one under way.
+    pub(super) fn await_direct_write(&mut self, slot: Slot) {
+        while self.direct.has(slot) {
+            self.reap_or_wait();
+        }
+    }
+}
