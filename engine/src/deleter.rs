@@ -1,16 +1,16 @@
 //! Unlinks the files of deleted segments, after `file_delete_delay_ms` and once no lease holds them. No append or fetch waits for this.
-//! Kafka does the same in `LocalLog.deleteSegmentFiles`.
+//! Kafka does the same in `LocalLog.deleteSegmentFiles`. A file that its log wants to recycle waits for that as a spare (`log/recycle.rs`).
 
 #![forbid(unsafe_code)]
 
 use crate::checkpointer::Checkpointer;
 use crate::io::{Clock, Disk};
-use crate::log::RetiredSegment;
+use crate::log::{RetiredSegment, Spare};
 use crate::memory::{self, EngineMemory};
 use crate::schedule::{Job, Schedule};
 use crate::sync::{Mutex, MutexGuard};
 use crate::unlink::unlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ pub(crate) struct FileDeleter {
     file_delete_delay: Duration,
     /// Deleted segments, each with the time from which its files may be unlinked.
     retired: Mutex<Vec<(Duration, RetiredSegment)>>,
+    spares: Mutex<Vec<Arc<Spare>>>,
 }
 
 impl FileDeleter {
@@ -33,8 +34,8 @@ impl FileDeleter {
         checkpointer: Arc<Checkpointer>,
         file_delete_delay: Duration,
     ) -> FileDeleter {
-        let retired = Mutex::default();
-        FileDeleter { disk, clock, schedule, checkpointer, file_delete_delay, retired }
+        let (retired, spares) = (Mutex::default(), Mutex::default());
+        FileDeleter { disk, clock, schedule, checkpointer, file_delete_delay, retired, spares }
     }
 
     fn retired(&self) -> MutexGuard<'_, Vec<(Duration, RetiredSegment)>> {
@@ -66,20 +67,20 @@ impl FileDeleter {
     /// Unlinks what no lease holds before its time comes: space is short.
     pub(crate) fn unlink_early(&self) {
         let early = self.file_delete_delay.saturating_sub(GRACE);
-        self.unlink_due(self.clock.monotonic().saturating_add(early));
+        self.unlink_due(self.clock.monotonic().saturating_add(early), false);
     }
 
     /// Unlinks what no lease holds, without the delay: whoever asked for the deletion waits for the space. Shards
     /// hand over within that time what they have just deleted.
     pub(crate) fn unlink_soon(&self) {
         if self.schedule.rest(GRACE) {
-            self.unlink_due(self.clock.monotonic().saturating_add(self.file_delete_delay));
+            self.unlink_due(self.clock.monotonic().saturating_add(self.file_delete_delay), false);
         }
     }
 
     /// True if deleted files wait for their time.
     pub(crate) fn has_retired(&self) -> bool {
-        !self.retired().is_empty()
+        !self.retired().is_empty() || !self.spares.lock().is_empty()
     }
 
     /// Unlinks all that was deleted: the directory is being closed. Leases keep their descriptors.
@@ -88,19 +89,27 @@ impl FileDeleter {
         if !retired.is_empty() {
             self.checkpointer.before_unlink();
         }
-        for file in retired.into_iter().flat_map(|(_, retired)| retired.files) {
+        let spares = self.take_spares(Duration::MAX);
+        for file in retired.into_iter().flat_map(|(_, retired)| retired.files).chain(spares) {
             warn_if_not_removed(&file, self.disk.remove_file(&file));
         }
     }
 
+    /// The files of the spares that no log has taken by this time.
+    fn take_spares(&self, now: Duration) -> Vec<PathBuf> {
+        let mut spares = self.spares.lock();
+        let over = spares.extract_if(.., |spare| spare.until <= now || spare.is_taken());
+        over.filter(|spare| spare.take()).map(|spare| spare.path.clone()).collect()
+    }
+
     /// Unlinks the files that are due. Returns the time until the next check, if any are left.
     pub(crate) fn unlink_now(&self) -> Option<Duration> {
-        self.unlink_due(self.clock.monotonic());
+        self.unlink_due(self.clock.monotonic(), true);
         self.has_retired().then_some(UNLINK_INTERVAL)
     }
 
-    /// Unlinks files whose time has come and that no lease holds.
-    fn unlink_due(&self, now: Duration) {
+    /// Unlinks files whose time has come and that no lease holds. Unless it `recycles`, their space is wanted, and that of all spares.
+    fn unlink_due(&self, now: Duration, recycles: bool) {
         let due: Vec<_> = self
             .retired()
             .extract_if(.., |(due, retired)| *due <= now && !retired.is_leased())
@@ -108,13 +117,18 @@ impl FileDeleter {
         if !due.is_empty() {
             self.checkpointer.before_unlink();
         }
-        for (_, retired) in due {
-            for file in retired.files {
-                // A host that runs the schedule itself has no thread that could rest.
-                let rest = |time| !self.schedule.has_thread() || self.schedule.rest(time);
-                let unlinked = unlink(self.disk.as_ref(), self.clock.as_ref(), &file, rest);
-                warn_if_not_removed(&file, unlinked);
+        let mut files = self.take_spares(if recycles { now } else { Duration::MAX });
+        for (_, mut retired) in due {
+            if recycles && let Some(spare) = retired.recycle(self.disk.as_ref(), now) {
+                self.spares.lock().push(spare);
             }
+            files.append(&mut retired.files);
+        }
+        for file in files {
+            // A host that runs the schedule itself has no thread that could rest.
+            let rest = |time| !self.schedule.has_thread() || self.schedule.rest(time);
+            let unlinked = unlink(self.disk.as_ref(), self.clock.as_ref(), &file, rest);
+            warn_if_not_removed(&file, unlinked);
         }
     }
 }

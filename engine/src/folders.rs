@@ -147,7 +147,8 @@ fn is_name_of_a_log(name: &str) -> bool {
     let mut words = whole.split('.');
     let is_number = |word: &str| !word.is_empty() && word.bytes().all(|b| b.is_ascii_digit());
     let starts = words.next().is_some_and(|base| base.len() == 20 && is_number(base));
-    let kinds = ["log", "index", "timeindex", "txnindex", "snapshot", "lost", "received"];
+    let kinds =
+        ["log", "index", "timeindex", "txnindex", "snapshot", "lost", "received", "recycled"];
     // `<base>.log.<n>.deleted` is the second deleted file of that base, `<base>.log.<position>.cut` has bytes of it.
     let follows =
         |word: &str| ["deleted", "cleaned", "swap", "cut"].contains(&word) || is_number(word);

@@ -15,6 +15,12 @@ pub(crate) enum Bug {
     SyncAgain,
     /// A direct write makes the unsynced records before it count as durable.
     DirectWritePastUnsynced,
+    /// Only their offsets tell the old batches of a recycled segment from its own.
+    RecycledTimestampsIgnored,
+    /// A recycled segment takes a batch that is not later than its old ones.
+    RecycledTakesOldTimestamp,
+    /// The removal of a recycled segment's marker is not synced.
+    RecycledMarkerComesBack,
     /// A sync is believed though the file system may have stopped writing.
     SyncBelieved,
     /// Retention deletes records that the high watermark has not reached.

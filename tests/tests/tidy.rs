@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Files that may hold unsafe code, or are the root of a module that has such a file.
-const MAY_BE_UNSAFE: [&str; 49] = [
+const MAY_BE_UNSAFE: [&str; 50] = [
     "cli/src/main.rs",
     "cli/src/allocator.rs",
     "engine/src/lib.rs",
@@ -24,6 +24,7 @@ const MAY_BE_UNSAFE: [&str; 49] = [
     "engine/src/io/window.rs",
     "engine/src/io/mmap_read.rs",
     "engine/src/io/region.rs",
+    "engine/src/io/exclusive.rs",
     "engine/src/io/sigbus.rs",
     "engine/src/io/prefetch.rs",
     "engine/src/shared_vec.rs",

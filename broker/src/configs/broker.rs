@@ -127,6 +127,8 @@ const ROWS: &[Row] = &[
         |o| o.engine("mapped_bytes_max"), |o, v| o.set_engine("mapped_bytes_max", v, 0..=u64::MAX)),
     row("loglane.mappings.max", Kind::Int(0, 32_768), "The largest number of mappings of files: the engine's setting `mappings_max`.",
         |o| o.engine("mappings_max"), |o, v| o.set_engine("mappings_max", v, 0..=u64::MAX)),
+    row("loglane.recycle.segments", Kind::OneOf(&["auto", "on", "off"]), "Whether a single broker reuses the files of deleted segments: the engine's setting `recycle_segments`.",
+        |o| o.engine("recycle_segments"), |o, v| { o.engine_settings.insert("recycle_segments", v.to_ascii_lowercase()); Some(()) }),
     row("loglane.scrub.bytes.per.second", Kind::Long(0), "The broker checks all stored records for bit rot once a week, at this rate. With 0 it does not. In a cluster the default is 10000000, and damage is repaired from other replicas.",
         |o| o.scrub_bytes_per_s().to_string(), |o, v| o.set_engine("scrub_bytes_per_s", v, 0..=u64::MAX)),
     row("max.connection.creation.rate", SOME, "The largest number of clients that may connect in a second, on average over ten seconds. Others wait. `listener.name.LISTENER.max.connection.creation.rate` is the limit of one listener.",

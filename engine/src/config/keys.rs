@@ -94,6 +94,11 @@ pub(crate) const KEYS: &[Key] = &[
     limited!("open_files_max", config.open_files_max),
     limited!("open_partitions_max", config.open_partitions_max),
     plain!("partition_idle_ms", config.partition_idle_ms),
+    Key {
+        name: "recycle_segments",
+        get: |o| name_of(&SWITCHES, o.more.recycle_segments),
+        set: |o, v| put(&mut o.more.recycle_segments, one_of(&SWITCHES, v)),
+    },
     plain!("replay_bytes_max", config.replay_bytes_max),
     plain!("reserve_bytes", config.reserve_bytes),
     plain!("retention_check_interval_ms", config.retention_check_interval_ms),

@@ -61,6 +61,9 @@ pub(crate) struct MoreOptions {
     /// Whether durable appends go to their segments by direct I/O, past the journal and the page cache, on ext4 and XFS. `auto` does so under a
     /// heavy load on a partition that nobody has read for ten seconds. `on` does so under any load, also for partitions that are read.
     pub(crate) direct_writes: Switch,
+    /// Whether the file of a deleted segment becomes the next segment of its partition, on ext4 and XFS. `auto` does so for partitions that fill
+    /// a segment within a minute under a heavy durable load, and `on` for all. It keeps deleted records on the disk for about two more minutes.
+    pub(crate) recycle_segments: Switch,
 }
 
 impl Default for MoreOptions {
@@ -75,6 +78,7 @@ impl Default for MoreOptions {
             mappings_max: MappingOptions::DEFAULT.count_max,
             mapped_bytes_max: MappingOptions::DEFAULT.bytes_max,
             direct_writes: Switch::Auto,
+            recycle_segments: Switch::Auto,
         }
     }
 }

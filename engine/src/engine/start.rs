@@ -226,10 +226,15 @@ fn begin_session(disk: &dyn Disk, dir: &Path, session: &Session, mode: Mode) -> 
 }
 
 /// The segment files, with windows on the ends of those that get many small appends.
-fn open_files(config: &Config, disk: &Arc<dyn Disk>, threads: Threads) -> Arc<OpenFiles> {
+fn open_files(
+    config: &Config,
+    recycling: crate::io::Switch,
+    disk: &Arc<dyn Disk>,
+    threads: Threads,
+) -> Arc<OpenFiles> {
     let windows = Windows::new(disk.as_ref(), &config.clock, threads != Threads::Caller);
     let open_files = OpenFiles::new(Arc::clone(disk), config.open_files());
-    Arc::new(open_files.with_windows(windows))
+    Arc::new(open_files.with_windows(windows).with_recycling(recycling))
 }
 
 fn checkpointer_and_deleter(
@@ -277,7 +282,7 @@ impl Engine {
         let retention_context = Arc::new(open_retention_context(&dir, &defaults, &clock, &disk)?);
         let reserve = config.reserve_bytes;
         let space = Arc::new(Space::open(Arc::clone(&disk), Arc::clone(&clock), &dir, reserve)?);
-        let open_files = open_files(&config, &disk, threads);
+        let open_files = open_files(&config, more.recycle_segments, &disk, threads);
         let [timers, housekeeping, low_priority] = [(); 3].map(|()| Schedule::new(&clock));
         let (checkpointer, deleter) =
             checkpointer_and_deleter(&config, &disk, &housekeeping, &space);

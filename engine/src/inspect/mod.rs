@@ -32,7 +32,7 @@ use crate::format::{Batch, BatchFault, Codec};
 use crate::io::{self, BackendChoice, Disk, EntryKind, FileRef, OpenMode};
 use crate::journal;
 use crate::offset::{LeaderEpoch, Offset};
-use crate::segment::{Scanned, Scanner, names};
+use crate::segment::{Scanned, Scanner, names, recycled};
 use crate::topic::TopicPartition;
 use crate::topic_changes::passing;
 use std::path::{Path, PathBuf};
@@ -82,6 +82,8 @@ pub struct LogWalk {
     scanner: Scanner,
     base_offset: i64,
     bytes: u64,
+    /// If the segment is recycled, the largest timestamp of the batches that are not its own.
+    old_until: Option<i64>,
 }
 
 impl std::fmt::Debug for LogWalk {
@@ -91,7 +93,7 @@ impl std::fmt::Debug for LogWalk {
 }
 
 impl LogWalk {
-    /// Walks a file from its start to the length it has now.
+    /// Walks a file from its start to the length it has now. In a recycled segment the walk ends before the batches of the deleted one.
     ///
     /// # Errors
     /// [`Error::NotFound`], [`Error::Io`].
@@ -101,6 +103,10 @@ impl LogWalk {
     }
 
     fn open_on(disk: &dyn Disk, path: PathBuf) -> Result<LogWalk> {
+        let old_until = match base_offset_of(&path).zip(path.parent()) {
+            Some((base, dir)) => recycled::read(disk, dir, base)?,
+            None => None,
+        };
         let (file, bytes) = open_file(disk, &path)?;
         let base_offset = match base_offset_of(&path) {
             Some(base) => base,
@@ -111,7 +117,8 @@ impl LogWalk {
                 .map_or(0, |header| header.base_offset),
         };
         let scanner = Scanner::new(Arc::clone(&file), base_offset, 0, base_offset, bytes);
-        Ok(LogWalk { path, file, scanner, base_offset, bytes })
+        let scanner = scanner.up_to_recycled(old_until, base_offset);
+        Ok(LogWalk { path, file, scanner, base_offset, bytes, old_until })
     }
 
     /// Walks from `position`, where the lowest offset that may come is `offset`.
@@ -126,7 +133,8 @@ impl LogWalk {
     fn again_from(self, position: u64, offset: Offset) -> Result<LogWalk> {
         let bytes = self.file.len().map_err(|e| Error::io("stat", &self.path, e))?.min(self.bytes);
         let scanner =
-            Scanner::new(Arc::clone(&self.file), self.base_offset, position, offset.0, bytes);
+            Scanner::new(Arc::clone(&self.file), self.base_offset, position, offset.0, bytes)
+                .up_to_recycled(self.old_until, self.base_offset);
         Ok(LogWalk { scanner, bytes, ..self })
     }
 

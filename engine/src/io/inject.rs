@@ -255,6 +255,10 @@ impl File for FaultyFile {
         self.inner.look_by(mmap_reads);
     }
 
+    fn evict_unshared(&self) -> io::Result<bool> {
+        self.inner.evict_unshared()
+    }
+
     fn writes_in_place(&self) -> bool {
         self.inner.writes_in_place()
     }

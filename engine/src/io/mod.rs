@@ -15,6 +15,7 @@ mod background;
 mod budget;
 mod buffer;
 mod clock;
+mod exclusive;
 mod fork;
 mod fs_health;
 #[cfg(feature = "fault-injection")]
@@ -298,6 +299,11 @@ pub trait File: Send + Sync + Debug {
     #[doc(hidden)]
     fn writes_in_place(&self) -> bool {
         false
+    }
+    /// Drops a synced file from the page cache. True if nobody else can read it: by another descriptor, or by pages that a socket holds.
+    #[doc(hidden)]
+    fn evict_unshared(&self) -> io::Result<bool> {
+        Ok(false)
     }
     /// The descriptor, for sendfile and splice; none on a simulated disk.
     fn fd(&self) -> Option<BorrowedFd<'_>>;

@@ -383,6 +383,10 @@ impl File for StdFile {
         super::mmap_policy::writes_in_place(&self.file)
     }
 
+    fn evict_unshared(&self) -> io::Result<bool> {
+        super::exclusive::evict_unshared(&self.file)
+    }
+
     fn fd(&self) -> Option<BorrowedFd<'_>> {
         Some(self.file.as_fd())
     }

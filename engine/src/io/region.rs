@@ -1,5 +1,5 @@
-//! A memory-mapped range of a file. This is the only place where the engine maps a file, so each mapping is in the budget of the process
-//! (`budget.rs`) and guarded against SIGBUS (`sigbus.rs`).
+//! A memory-mapped range of a file. This is the only place where the engine maps a file to access it, so each such mapping is in the budget
+//! of the process (`budget.rs`) and guarded against SIGBUS (`sigbus.rs`).
 
 use super::budget::{Access, Share};
 use super::sigbus::{self, Guard};

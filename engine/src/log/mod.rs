@@ -40,6 +40,7 @@ mod point_read;
 mod prefix;
 mod producer_recovery;
 mod producers;
+mod recycle;
 mod remote_start;
 mod replace;
 mod reset;
@@ -69,6 +70,7 @@ pub use list::{ListedOffset, OffsetQuery};
 pub(crate) use offsets::Offsets;
 pub(crate) use park::ParkedState;
 pub(crate) use producer_recovery::{KnownHeaders, SnapshotTrust};
+pub(crate) use recycle::Spare;
 pub(crate) use remote_start::RemoteStart;
 pub(crate) use replace::{CleanedMark, Replacement, SwapRequest, SwapState};
 pub(crate) use roll::{
@@ -152,6 +154,7 @@ pub(crate) struct Log {
     copy_in: Option<copy_in::CopyIn>,
     /// What was checked in advance for the fast path.
     lookahead: Option<fast_path::Lookahead>,
+    recycling: recycle::Recycling,
 }
 
 /// A segment that is no longer part of its log.
@@ -163,6 +166,8 @@ pub(crate) struct RetiredSegment {
     pub(crate) is_urgent: bool,
     /// Segments that had the same file before truncations.
     before: Vec<Arc<Segment>>,
+    /// Its log wants to reuse the file.
+    wish: Option<recycle::SpareWish>,
 }
 
 impl RetiredSegment {
@@ -214,6 +219,7 @@ impl Log {
             cuts: truncate::Cuts::default(),
             copy_in: None,
             lookahead: None,
+            recycling: recycle::Recycling::default(),
         }
     }
 
@@ -311,6 +317,7 @@ impl Log {
                 self.sync_dir()?;
             }
             self.retire(Arc::clone(segment))?;
+            self.wish_for_spare();
         }
         self.sync.at_most(list.iter().map(|segment| u64::from(segment.tail().bytes)).sum());
         self.shared.segments.store(Arc::new(list));
@@ -355,7 +362,7 @@ impl Log {
         let before: Vec<_> =
             self.shared.lease_fence.before(&segment).into_iter().map(|(one, _)| one).collect();
         before.iter().for_each(|one| one.retire());
-        self.retired.push(RetiredSegment { segment, files, is_urgent: false, before });
+        self.retired.push(RetiredSegment { segment, files, is_urgent: false, before, wish: None });
     }
 
     /// The name of a deleted file until it is unlinked. After a truncation or a reset, a segment with the same base offset may have Kafka's
@@ -426,6 +433,7 @@ impl Log {
     fn release_end(&mut self) -> Result<bool> {
         self.lookahead = None;
         self.active.direct.close();
+        self.release_recycled()?;
         if !self.active.mapped.forget() {
             return Ok(false);
         }
@@ -446,8 +454,9 @@ impl Log {
 
     /// Releases the end of the active segment if nothing was written there for a while.
     pub(crate) fn rest_end(&mut self) {
-        let is_idle = self.active.direct.has_rested() && !self.active.mapped.is_mapped();
-        if (is_idle || self.active.mapped.is_idle())
+        let is_other_way = self.active.mapped.is_mapped() || self.is_recycled();
+        let is_idle = self.active.direct.has_rested() && !is_other_way;
+        if (self.is_recycled_tail_due() || is_idle || self.active.mapped.is_idle())
             && self.check_usable().is_ok()
             && !self.is_tail_taken()
             && let Err(error) = self.leave_end()

@@ -35,7 +35,7 @@ impl Log {
         }
         // One of them may have had the name of the new one.
         self.sync_dir()?;
-        let segment = self.create_next(to)?;
+        let segment = self.create_next(to, None)?;
         let (_retired, _file) = self.install(segment);
         self.sync.at_most(0);
         self.shared.offsets.reset(to);

@@ -5,15 +5,16 @@
 
 #![forbid(unsafe_code)]
 
-use super::{ActiveSegment, DirectEnd, Log, SegmentList};
+use super::{ActiveSegment, DirectEnd, Log, SegmentList, Spare};
 use crate::error::{Error, Result};
 use crate::format::{BatchHeader, crc32c};
 use crate::io::{Disk, FileRef, OpenMode, file_bytes_max};
 use crate::planted::{Bug, planted};
 use crate::segment::{
     Headers, IndexWriter, MappedEnd, OFFSET_ENTRY, OpenFiles, Segment, TIME_ENTRY, Tail, names,
+    recycled,
 };
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// What a roll depends on of batches that come together.
@@ -126,18 +127,16 @@ impl Log {
         self.seal_active_index()?;
         if self.active.cut_back {
             // A sealed segment below the recovery point is trusted to its last byte.
-            let path = self.active.segment.path().to_owned();
-            let synced = self.active_file()?.sync_data();
-            if synced.is_err() {
-                // A second try would succeed and mean nothing.
-                self.doubt();
-                self.fail("sync");
-            }
-            synced.map_err(|e| Error::io("sync", path, e))?;
+            self.sync_cut()?;
         }
         self.snapshot_before_roll(base_offset);
-        let segment = self.create_next(base_offset)?;
+        self.measure_fill_time();
+        let spare = self.take_spare(base_offset);
+        let segment = self.create_next(base_offset, spare.as_deref())?;
         let (old, old_file) = self.install(segment);
+        if let Some(spare) = &spare {
+            self.on_recycled(spare);
+        }
         self.sync.segment_sealed(old, old_file);
         self.journalled.on_rolled(base_offset);
         let list = self.shared.segments.load().with(Arc::clone(&self.active.segment));
@@ -145,6 +144,17 @@ impl Log {
         self.shared.segments.store(Arc::new(list));
         tracing::debug!(partition = %self.shared.name, base_offset, "rolled");
         Ok(())
+    }
+
+    /// Syncs the active segment on this thread, after its file was truncated. The log fails if that does.
+    pub(super) fn sync_cut(&mut self) -> Result<()> {
+        let synced = self.active_file()?.sync_data();
+        if synced.is_err() {
+            // A second try would succeed and mean nothing.
+            self.doubt();
+            self.fail("sync");
+        }
+        synced.map_err(|e| Error::io("sync", self.active.segment.path(), e))
     }
 
     /// Tells the engine if the log is over a limit without its first segment, which may go then. The limit of the directory it has
@@ -185,16 +195,23 @@ impl Log {
 
     /// Creates the next segment, durably before it has a byte: a later one must not survive a power
     /// cut that takes this one.
-    pub(super) fn create_next(&mut self, base_offset: i64) -> Result<NewSegment> {
+    pub(super) fn create_next(
+        &mut self,
+        base_offset: i64,
+        spare: Option<&Spare>,
+    ) -> Result<NewSegment> {
         self.shared.space.dir_fence.verify()?;
-        let created = create_segment(self.disk.as_ref(), &self.shared.dir, base_offset);
+        let created = match spare {
+            Some(spare) => self.create_recycled(base_offset, spare),
+            None => create_segment(self.disk.as_ref(), &self.shared.dir, base_offset),
+        };
         let created = created.and_then(|segment| match planted(Bug::NoDirectorySync) {
             true => Ok(segment),
             false => self.sync_dir().map(|()| segment),
         });
         if created.is_err() {
             // Appends go on in the segment before it; a file that claims their offsets must not stay.
-            let removed = self.remove_segment(base_offset).and_then(|()| self.sync_dir());
+            let removed = self.remove_segment(base_offset);
             match removed {
                 Err(Error::ReadOnly { .. }) => self.suspend(Vec::new(), Some(base_offset)),
                 Err(error) => {
@@ -208,6 +225,7 @@ impl Log {
         created
     }
 
+    /// Removes durably what a failed roll has made.
     pub(super) fn remove_segment(&self, base_offset: i64) -> Result<()> {
         for suffix in [names::LOG, names::INDEX, names::TIME_INDEX] {
             let path = names::path(&self.shared.dir, base_offset, suffix);
@@ -218,7 +236,11 @@ impl Log {
                 _ => {}
             }
         }
-        Ok(())
+        self.sync_dir()?;
+        match self.disk.stat(&names::path(&self.shared.dir, base_offset, names::RECYCLED)) {
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(()),
+            _ => recycled::remove(self.disk.as_ref(), &self.shared.dir, base_offset),
+        }
     }
 
     /// Rolls now, whatever the limits say; an empty segment stays. Returns the active base offset.
@@ -315,21 +337,32 @@ pub(crate) struct NewSegment {
     pub(crate) file: FileRef,
 }
 
+impl NewSegment {
+    pub(super) fn new(path: PathBuf, base_offset: i64, file: FileRef) -> NewSegment {
+        let shared = Segment::new(path, base_offset, Vec::new());
+        shared.trust_from(0);
+        shared.publish_tail(Tail { end_offset: base_offset, bytes: 0 });
+        NewSegment { shared, file }
+    }
+}
+
 /// Creates the three files of an empty segment. Files of that name are what a crash left of an
 /// earlier try, with nothing in them that was published: they are replaced, as Kafka does.
 pub(crate) fn create_segment(disk: &dyn Disk, dir: &Path, base_offset: i64) -> Result<NewSegment> {
-    let create = |suffix: &str| {
-        let path = names::path(dir, base_offset, suffix);
-        disk.open(&path, OpenMode::CreateOrTruncate).map_err(|e| Error::io("create", &path, e))
-    };
-    create(names::INDEX)?;
-    create(names::TIME_INDEX)?;
-    let file = create(names::LOG)?;
+    create_indexes(disk, dir, base_offset)?;
     let path = names::path(dir, base_offset, names::LOG);
-    let shared = Segment::new(path, base_offset, Vec::new());
-    shared.trust_from(0);
-    shared.publish_tail(Tail { end_offset: base_offset, bytes: 0 });
-    Ok(NewSegment { shared, file })
+    let file = create(disk, &path)?;
+    Ok(NewSegment::new(path, base_offset, file))
+}
+
+pub(super) fn create_indexes(disk: &dyn Disk, dir: &Path, base_offset: i64) -> Result<()> {
+    [names::INDEX, names::TIME_INDEX]
+        .into_iter()
+        .try_for_each(|suffix| create(disk, &names::path(dir, base_offset, suffix)).map(drop))
+}
+
+fn create(disk: &dyn Disk, path: &Path) -> Result<FileRef> {
+    disk.open(path, OpenMode::CreateOrTruncate).map_err(|e| Error::io("create", path, e))
 }
 
 /// Writes index bytes at `position` and cuts the file behind them.

@@ -410,6 +410,7 @@ impl Log {
                 return Err(self.mismatch(next_offset, header.base_offset));
             }
             self.try_producer(&header, batch, origin)?;
+            self.admit_timestamp(header.max_timestamp)?;
             self.assign_epoch_of(&header, at)?;
             first.get_or_insert(header.base_offset);
             epoch = header.leader_epoch;
@@ -564,8 +565,11 @@ impl Log {
         }
         let file = self.active_file()?;
         let position = u64::from(self.active.bytes);
-        let Err(error) = file.write_all_at(bytes, position) else {
-            if let Some(windows) = self.shared.open_files.windows().filter(|_| !is_journalled) {
+        let cleared =
+            if self.is_recycled() { self.clear_ahead(&file, bytes.len()) } else { Ok(()) };
+        let Err(error) = cleared.and_then(|()| file.write_all_at(bytes, position)) else {
+            let may_map = !is_journalled && !self.is_recycled();
+            if let Some(windows) = self.shared.open_files.windows().filter(|_| may_map) {
                 let end = self.active.bytes + u32::try_from(bytes.len()).unwrap_or(u32::MAX);
                 let segment_bytes = self.shared.config.load().segment_bytes;
                 self.active.mapped.written(windows, &file, end, bytes.len(), segment_bytes);

@@ -12,14 +12,18 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Returns the base offsets of the segments. If `tidies` is set, it first finishes what a crash interrupted. It also returns the offsets
-/// from which records are missing up to the next segment: these have an index with entries and no log, or the marker that an earlier
-/// recovery left.
-pub(super) fn list_segments(
-    disk: &dyn Disk,
-    dir: &Path,
-    tidies: bool,
-) -> Result<(BTreeSet<i64>, BTreeSet<i64>)> {
+/// The segments of a partition's directory, by their base offsets.
+pub(super) struct Listed {
+    pub(super) bases: BTreeSet<i64>,
+    /// Records are missing from these offsets up to the next segment: they have an index with entries and no log, or the marker that an
+    /// earlier recovery left.
+    pub(super) missing: BTreeSet<i64>,
+    /// These have the marker of a recycled segment.
+    pub(super) recycled: Vec<i64>,
+}
+
+/// Lists the segments. If `tidies` is set, it first finishes what a crash interrupted.
+pub(super) fn list_segments(disk: &dyn Disk, dir: &Path, tidies: bool) -> Result<Listed> {
     let entries = disk.list(dir).map_err(|e| Error::io("list", dir, e))?;
     let mut names_here: BTreeSet<String> = entries
         .into_iter()
@@ -52,7 +56,8 @@ pub(super) fn list_segments(
             remove(disk, &dir.join(name))?;
         }
     }
-    Ok((bases, missing))
+    let recycled = names_here.iter().filter_map(|name| names::base_offset(name, names::RECYCLED));
+    Ok(Listed { recycled: recycled.collect(), bases, missing })
 }
 
 /// Deletions and clean-ups that were under way: Kafka's `LogLoader.load`, steps 1 and 2.

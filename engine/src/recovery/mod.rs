@@ -6,7 +6,7 @@
 //!
 //! 1. `.deleted` and `.cleaned` files go; a finished `.swap` takes its sources' place.
 //! 2. Index files without a log go.
-//! 3. What the journal holds past the recovery point is written to its segments again (`redo`).
+//! 3. What the journal holds past the recovery point is written to its segments again (`redo`). A recycled segment loses its old batches.
 //! 4. After a clean close the indexes are believed, and checked against the log at a few places.
 //!    After the process alone died they are too, as far as they go; a host's are built anew from batch
 //!    headers (`headers`). Otherwise every segment from the recovery point on is walked, batch by batch.
@@ -23,6 +23,7 @@ mod epochs;
 mod headers;
 mod leftovers;
 mod log_start;
+mod recycled;
 mod redo;
 mod segments;
 mod tail;
@@ -48,7 +49,7 @@ use crate::space::Space;
 use crate::sync::Mutex;
 use crate::topic::TopicPartition;
 use arc_swap::ArcSwap;
-use leftovers::{cut_torn_tail, drop_segment, list_segments};
+use leftovers::{Listed, cut_torn_tail, drop_segment, list_segments};
 use log_start::{expected_first_segment, restore_log_start};
 use redo::redo;
 use segments::{Loaded, Next, load_segment};
@@ -279,13 +280,16 @@ fn load_segments(
     // In a directory that was open all the time nothing is half done, and deleted files wait for their turn.
     let tidies = opening.mode != Mode::Parked;
     let first = expected_first_segment(opening, disk)?;
-    let (mut bases, mut missing) = list_segments(disk, &opening.dir, tidies)?;
+    let Listed { mut bases, mut missing, recycled } = list_segments(disk, &opening.dir, tidies)?;
     if opening.hosted.is_some() {
         // A host deletes segments as it likes, and leaves indexes behind.
         missing.clear();
     }
     if let Some(replayed) = opening.replayed.filter(|_| !opening.mode.is_closed()) {
         report.replayed_bytes = redo(opening, disk, replayed, &mut bases)?;
+    }
+    for base in recycled {
+        recycled::trim(opening, disk, base, bases.last() == Some(&base))?;
     }
     if let Some(first) = first {
         restore_log_start(opening, disk, first, &mut bases, &mut missing)?;

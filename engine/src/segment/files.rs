@@ -12,7 +12,7 @@
 
 use super::Windows;
 use crate::error::{Error, Result};
-use crate::io::{Disk, FileRef, MmapReads, OpenMode};
+use crate::io::{Disk, FileRef, MmapReads, OpenMode, Switch};
 use crate::memory;
 use crate::sync::Mutex;
 use arc_swap::ArcSwapOption;
@@ -46,6 +46,7 @@ pub(crate) struct OpenFiles {
     clock: Arc<Mutex<Clock>>,
     /// For the ends of active segments; none for logs that are only read.
     windows: Option<Arc<Windows>>,
+    recycling: Switch,
 }
 
 /// The hand's way over the open files.
@@ -59,12 +60,27 @@ struct Clock {
 impl OpenFiles {
     /// Keeps at most `limit` unpinned files open.
     pub(crate) fn new(disk: Arc<dyn Disk>, limit: usize) -> OpenFiles {
-        OpenFiles { disk, limit: limit.max(1), clock: Arc::default(), windows: None }
+        OpenFiles {
+            disk,
+            limit: limit.max(1),
+            clock: Arc::default(),
+            windows: None,
+            recycling: Switch::Off,
+        }
     }
 
     /// Has logs that get many small appends mapped.
     pub(crate) fn with_windows(self, windows: Arc<Windows>) -> OpenFiles {
         OpenFiles { windows: Some(windows), ..self }
+    }
+
+    /// Has the files of deleted segments reused.
+    pub(crate) fn with_recycling(self, recycling: Switch) -> OpenFiles {
+        OpenFiles { recycling, ..self }
+    }
+
+    pub(crate) fn recycling(&self) -> Switch {
+        self.recycling
     }
 
     pub(crate) fn windows(&self) -> Option<&Arc<Windows>> {
@@ -80,7 +96,7 @@ impl OpenFiles {
 
     /// Files of another disk under the same limit.
     pub(crate) fn on(&self, disk: Arc<dyn Disk>) -> OpenFiles {
-        OpenFiles { disk, limit: self.limit, clock: Arc::clone(&self.clock), windows: None }
+        OpenFiles { clock: Arc::clone(&self.clock), ..OpenFiles::new(disk, self.limit) }
     }
 
     /// How many unpinned files stay open.

@@ -18,6 +18,7 @@ mod index;
 mod mmap_append;
 pub(crate) mod names;
 mod published;
+pub(crate) mod recycled;
 mod scan;
 mod verified;
 

@@ -14,6 +14,8 @@ pub(crate) const LOST: &str = ".lost";
 /// Ours: bytes that an open took out of the log and did not dare to remove: `<base>.log.<position>.cut`. Kafka passes
 /// such files over, too.
 pub(crate) const CUT: &str = ".cut";
+/// Ours: the last segment lies in the file of a deleted one, whose batches follow the log (`recycled.rs`).
+pub(crate) const RECYCLED: &str = ".recycled";
 /// Renamed, to be unlinked later.
 pub(crate) const DELETED: &str = ".deleted";
 /// Half-written by a cleaner; thrown away at open.

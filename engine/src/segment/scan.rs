@@ -11,6 +11,7 @@
 
 use crate::format::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use crate::io::{File, FileRef};
+use crate::planted::{Bug, planted};
 use std::cell::Cell;
 use std::io;
 
@@ -76,6 +77,8 @@ pub(crate) struct Scanner {
     end: u64,
     /// The walk ends where so many zeros follow, or zeros up to the end.
     zeros: u64,
+    /// In a recycled segment: batches up to this timestamp are not its own, and from this offset on the first bad batch is the end.
+    recycled: Option<(i64, i64)>,
     /// Bytes of the file from `buffer_position` on.
     buffer: Vec<u8>,
     buffer_position: u64,
@@ -97,6 +100,7 @@ impl Scanner {
             position,
             end,
             zeros: 0,
+            recycled: None,
             buffer: Vec::new(),
             buffer_position: 0,
         }
@@ -110,6 +114,12 @@ impl Scanner {
     /// Takes zeros in the place of a header for such space, whatever follows: of a file that is written to.
     pub(crate) fn up_to_zeros(self) -> Scanner {
         Scanner { zeros: HEADER_BYTES as u64, ..self }
+    }
+
+    /// For a segment that may be recycled (`recycled.rs`). Then only batches later than `timestamp` count, and the walk ends at the first bad
+    /// one from the offset `mark` on.
+    pub(crate) fn up_to_recycled(self, timestamp: Option<i64>, mark: i64) -> Scanner {
+        Scanner { recycled: timestamp.map(|timestamp| (timestamp, mark)), ..self }
     }
 
     /// Where the walk is: the byte after the last batch it gave.
@@ -140,7 +150,11 @@ impl Scanner {
             Err(fault) => fault,
         };
         let reserve_end = position.saturating_add(self.zeros).min(self.end);
-        if self.zeros > 0 && is_reserve(self.file.as_ref(), position, reserve_end)? {
+        let is_end = match self.recycled {
+            Some((_, mark)) => self.next_offset >= mark,
+            None => self.zeros > 0 && is_reserve(self.file.as_ref(), position, reserve_end)?,
+        };
+        if is_end {
             self.end = position;
             return Ok(Scanned::End);
         }
@@ -177,6 +191,8 @@ impl Scanner {
         }
         let in_segment = header.base_offset >= self.base_offset
             && header.last_offset() - self.base_offset <= i64::from(i32::MAX);
+        let is_old = self.recycled.is_some_and(|(timestamp, _)| header.max_timestamp <= timestamp);
+        let in_segment = in_segment && (!is_old || planted(Bug::RecycledTimestampsIgnored));
         if header.base_offset < offset_min || header.last_offset_delta < 0 || !in_segment {
             return Ok(Err(BatchFault::BaseOffset {
                 expected: offset_min,

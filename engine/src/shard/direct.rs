@@ -116,7 +116,7 @@ impl Shard {
                 // A write to new blocks also changes their extents, which only pays for many bytes.
                 let bytes: u64 = owned.queue.iter().map(|request| request.reply.bytes).sum();
                 let is_large = bytes > self.commit.journal.frame_payload_max();
-                now >= owned.is_read_until && is_large
+                now >= owned.is_read_until && (is_large || owned.log.is_recycled())
             }
             Switch::On => true,
             Switch::Auto | Switch::Off => false,

@@ -12,8 +12,9 @@ use std::time::Duration;
 /// A partition returns to the journal after this many syncs for which fewer bytes have waited.
 const SMALL_SYNCS_MAX: u8 = 4;
 
-/// Up to this part of a frame the journal is always used.
+/// Up to this part of a frame the journal is always used. A write to a recycled segment changes no metadata either, so it may pay sooner.
 const FLOOR_PART: u64 = 4;
+const RECYCLED_FLOOR_PART: u64 = 16;
 /// A trial measures each way for at least so long, and for so many times the bytes that wait. It begins after a change of ways is over.
 const PHASE_TIME: Duration = Duration::from_millis(25);
 const PHASE_ROUNDS: u64 = 16;
@@ -68,11 +69,18 @@ impl Load {
             .fold((0, 0, 0), |(count, sum, largest), one| (count + 1, sum + one, one.max(largest)));
         Load { bytes, largest, waiting_bytes: bytes / count.max(1) * (count + waiters as u64) }
     }
+
+    /// True if a recycled segment may be faster for it than a journal whose frames take so many bytes.
+    pub(super) fn is_heavy(self, frame: u64) -> bool {
+        self.waiting_bytes > frame / RECYCLED_FLOOR_PART
+    }
 }
 
 /// The number of waiting bytes from which the partitions of a shard bypass its journal.
 #[derive(Default)]
 pub(super) struct BypassLimit {
+    /// It is that of recycled segments.
+    is_recycled: bool,
     /// Until a trial has changed it, it is one frame.
     bytes: Option<u64>,
     trial: Option<Trial>,
@@ -93,6 +101,11 @@ struct Trial {
 }
 
 impl BypassLimit {
+    /// The limit of partitions whose active segment is recycled.
+    pub(super) fn of_recycled() -> BypassLimit {
+        BypassLimit { is_recycled: true, ..BypassLimit::default() }
+    }
+
     /// Whether a partition with this load has to bypass a journal whose frames take so many bytes.
     pub(super) fn is_exceeded(
         &mut self,
@@ -100,7 +113,8 @@ impl BypassLimit {
         frame: u64,
         now: impl Fn() -> Duration,
     ) -> bool {
-        let is_light = load.waiting_bytes <= frame / FLOOR_PART;
+        let floor_part = if self.is_recycled { RECYCLED_FLOOR_PART } else { FLOOR_PART };
+        let is_light = load.waiting_bytes <= frame / floor_part;
         let is_too_heavy =
             load.largest > frame || load.waiting_bytes > frame * u64::from(FRAMES_IN_FLIGHT);
         if is_too_heavy && !is_light {

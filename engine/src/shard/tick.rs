@@ -75,6 +75,7 @@ pub(crate) struct Shard {
     pub(super) reaped: Reaped,
     pub(super) checkpoints: Checkpoints,
     bypass_limit: BypassLimit,
+    recycled_bypass_limit: BypassLimit,
     pub(super) direct: DirectWrites,
     pub(super) states: KvChanges,
     pub(super) old_journals: Arc<AtomicBool>,
@@ -125,6 +126,7 @@ impl Shard {
                 now,
             ),
             bypass_limit: BypassLimit::default(),
+            recycled_bypass_limit: BypassLimit::of_recycled(),
             direct: DirectWrites::new(setup.direct_writes),
             states: KvChanges::new(setup.state),
             old_journals: setup.old_journals,
@@ -550,7 +552,14 @@ impl Shard {
         let durable = owned.queue.iter().take(count).filter(|request| is_durable(request));
         let waiting = owned.waiters.len() + owned.queue.len().saturating_sub(count);
         let load = Load::of(durable.map(|request| request.reply.bytes), waiting);
-        if self.bypass_limit.is_exceeded(load, frame, || self.clock.monotonic()) {
+        if load.is_heavy(frame) {
+            owned.log.note_heavy_load();
+        }
+        let limit = match owned.log.is_recycled() {
+            true => &mut self.recycled_bypass_limit,
+            false => &mut self.bypass_limit,
+        };
+        if limit.is_exceeded(load, frame, || self.clock.monotonic()) {
             owned.journal_bypass.turn_on();
         }
         Some(count)

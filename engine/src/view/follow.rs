@@ -7,7 +7,7 @@ use super::snapshot::{LogSnapshot, Source};
 use crate::error::{Error, Result};
 use crate::io::EntryKind;
 use crate::log::{ActiveSegment, LogShared};
-use crate::segment::{IndexWriter, Scanned, Scanner, Segment, Tail, names};
+use crate::segment::{IndexWriter, Scanned, Scanner, Segment, Tail, names, recycled};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -55,7 +55,9 @@ impl Follow {
 
     /// Walks what was added to the followed file, up to the first batch that is not whole yet. False if
     /// the file does not continue what was seen.
-    fn take_in(&mut self, shared: &LogShared) -> Result<bool> {
+    fn take_in(&mut self, shared: &LogShared, source: &Source) -> Result<bool> {
+        let base = self.segment.base_offset();
+        let old_until = recycled::read(source.disk.as_ref(), &shared.dir, base)?;
         let file = self.segment.file(&shared.open_files)?;
         let path = self.segment.path();
         let len = file.len().map_err(|e| Error::io("stat", path, e))?;
@@ -63,8 +65,8 @@ impl Follow {
         if len < from {
             return Ok(false);
         }
-        let base = self.segment.base_offset();
-        let mut scanner = Scanner::new(file, base, from, self.next_offset, len).up_to_zeros();
+        let scanner = Scanner::new(file, base, from, self.next_offset, len);
+        let mut scanner = scanner.up_to_zeros().up_to_recycled(old_until, base);
         let is_whole = loop {
             match scanner.step().map_err(|e| Error::io("read", path, e))? {
                 Scanned::Batch { position, batch } => {
@@ -148,13 +150,13 @@ impl LogSnapshot {
             // After a failed sync a log goes on in another file.
             return Ok(false);
         }
-        let mut continues = follow.take_in(shared)?;
+        let mut continues = follow.take_in(shared, source)?;
         for base in bases.range(followed + 1..) {
             if follow.next_offset > *base {
                 return Ok(false);
             }
             follow.next_segment(shared, &self.overlay, *base);
-            continues &= follow.take_in(shared)?;
+            continues &= follow.take_in(shared, source)?;
         }
         let end = follow.next_offset.max(shared.offsets.log_end());
         shared.offsets.advance_written(end);

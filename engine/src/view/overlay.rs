@@ -15,6 +15,7 @@ use crate::io::{
     Backend, DirEntry, Disk, EntryKind, File, FileId, FileRef, FileStat, Lane, MountId, OpenMode,
 };
 use crate::planted::{Bug, planted};
+use crate::presence::present;
 use crate::segment::names;
 use crate::sync::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,6 +64,15 @@ impl Overlay {
                 listed.insert(name.clone());
             }
             names.insert(name.clone(), Node::Plain { name, id: None });
+        }
+        // A listing is not of one moment, so it may have the newest log and lack its marker.
+        if let Some(base) =
+            listed.iter().rev().find_map(|name| names::base_offset(name, names::LOG))
+        {
+            let name = format!("{base:020}{}", names::RECYCLED);
+            if present(under.as_ref(), &dir.join(&name))?.is_some() {
+                names.insert(name.clone(), Node::Plain { name, id: None });
+            }
         }
         let names = Mutex::new(names);
         Ok(Overlay { under: Arc::clone(under), dir: dir.to_owned(), listed, names })

@@ -81,6 +81,7 @@ impl Disk for SimDisk {
                 false => error,
             })?;
         let shared = Arc::clone(&self.shared);
+        shared.descriptors.lock().push((self.epoch, ino));
         Ok(Arc::new(SimFile { shared, epoch: self.epoch, ino, mode }))
     }
 
@@ -269,6 +270,14 @@ impl SimFile {
     }
 }
 
+impl Drop for SimFile {
+    fn drop(&mut self) {
+        let mut descriptors = self.shared.descriptors.lock();
+        let at = descriptors.iter().rposition(|open| *open == (self.epoch, self.ino));
+        at.map(|at| descriptors.swap_remove(at));
+    }
+}
+
 impl File for SimFile {
     fn read_at(&self, buf: &mut [u8], position: u64) -> io::Result<usize> {
         if self.mode == OpenMode::Direct {
@@ -362,6 +371,11 @@ impl File for SimFile {
         self.shared.lock().windows.push((self.ino, position + length));
         let (shared, epoch, ino) = (Arc::clone(&self.shared), self.epoch, self.ino);
         Ok(Box::new(SimWindow { shared, epoch, ino, end: position + length }))
+    }
+
+    fn evict_unshared(&self) -> io::Result<bool> {
+        let descriptors = self.shared.descriptors.lock();
+        Ok(descriptors.iter().filter(|open| **open == (self.epoch, self.ino)).count() == 1)
     }
 
     fn writes_in_place(&self) -> bool {

@@ -76,6 +76,8 @@ pub(crate) enum CrashKind {
 struct Shared {
     state: Mutex<State>,
     clock: Arc<SimClock>,
+    /// The open files, each with the life of the disk in which it was opened. Files are closed while the state is locked.
+    descriptors: Mutex<Vec<(u32, names::Ino)>>,
     /// Comes before every call.
     turns: OnceLock<Arc<Turns>>,
 }
@@ -106,8 +108,8 @@ impl SimWorld {
     }
 
     fn from_state(state: State, clock: Arc<SimClock>) -> SimWorld {
-        let turns = OnceLock::new();
-        SimWorld { shared: Arc::new(Shared { state: Mutex::new(state), clock, turns }) }
+        let (state, descriptors, turns) = (Mutex::new(state), Mutex::default(), OnceLock::new());
+        SimWorld { shared: Arc::new(Shared { state, clock, descriptors, turns }) }
     }
 
     /// Lets two processes use the disk by turns. To be called once.
