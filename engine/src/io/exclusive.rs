@@ -81,7 +81,7 @@ mod tests {
             return crate::skip::skipped("only files of ext4 and XFS are recycled");
         }
         file.write_all(&[7; 20_000]).unwrap();
-        file.sync_data().unwrap();
+        rustix::fs::fdatasync(&file).unwrap();
 
         let other = File::open(&path).unwrap();
         assert!(!evict_unshared(&file).unwrap(), "another descriptor");

@@ -38,8 +38,6 @@ struct DirectFile {
     last_block: Vec<u8>,
     end: u64,
     is_in_flight: bool,
-    /// No write has begun since [`DirectEnd::has_rested`] was called.
-    rests: bool,
 }
 
 impl DirectEnd {
@@ -52,13 +50,8 @@ impl DirectEnd {
         self.open.as_ref().is_some_and(|open| open.is_in_flight)
     }
 
-    /// True if the file is open, and no write has begun since the last call.
-    pub(super) fn has_rested(&mut self) -> bool {
-        self.open.as_mut().is_some_and(|open| std::mem::replace(&mut open.rests, true))
-    }
-
-    pub(super) fn files(&self) -> usize {
-        usize::from(self.open.is_some())
+    pub(super) fn is_open(&self) -> bool {
+        self.open.is_some()
     }
 
     /// Bytes of memory beside itself.
@@ -85,7 +78,7 @@ impl Log {
 
     /// True if a direct write would leave nothing unsynced before it.
     pub(crate) fn is_ready_for_direct_write(&self) -> bool {
-        planted(Bug::DirectWritePastUnsynced) || !self.is_unsynced() && !self.is_syncing()
+        !self.is_syncing() && (!self.is_unsynced() || planted(Bug::DirectWritePastUnsynced))
     }
 
     /// Puts the log's part of its last block into an empty staging buffer. If that fails, [`Log::begin_direct_write`] declines.
@@ -109,7 +102,6 @@ impl Log {
                 last_block: Vec::new(),
                 end: 0,
                 is_in_flight: false,
-                rests: false,
             }),
             None => return Err(io::ErrorKind::Unsupported.into()),
         };
@@ -153,7 +145,7 @@ impl Log {
             return None;
         }
         let open = self.active.direct.open.as_mut()?;
-        (open.is_in_flight, open.rests) = (true, false);
+        open.is_in_flight = true;
         let buffer = std::mem::take(&mut staging.bytes);
         Some(DirectOp { file: FileRef::clone(&open.file), buffer, position })
     }
@@ -217,7 +209,7 @@ impl Log {
         // With EINVAL the disk wants another alignment, and nothing was written.
         let errno = error.raw_os_error().unwrap_or(libc::EIO);
         if errno != libc::EINVAL
-            && self.take_shared_sync(Err(errno)).is_err()
+            && (self.is_syncing() || self.take_shared_sync(Err(errno)).is_err())
             && self.check_usable().is_ok()
         {
             self.doubt();

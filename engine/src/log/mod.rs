@@ -91,6 +91,10 @@ use crate::segment::{IndexWriter, MappedEnd, Segment, names};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// A log without appends for so long gives up the space that direct writes or recycling keep behind its end.
+const IDLE_TIME: Duration = Duration::from_millis(if cfg!(test) { 100 } else { 2000 });
 
 /// The segment that takes appends.
 pub(crate) struct ActiveSegment {
@@ -155,6 +159,8 @@ pub(crate) struct Log {
     /// What was checked in advance for the fast path.
     lookahead: Option<fast_path::Lookahead>,
     recycling: recycle::Recycling,
+    /// The log end that [`Log::rest_end`] found last, and when it first did.
+    last_seen: (i64, Duration),
 }
 
 /// A segment that is no longer part of its log.
@@ -220,6 +226,7 @@ impl Log {
             copy_in: None,
             lookahead: None,
             recycling: recycle::Recycling::default(),
+            last_seen: (-1, Duration::ZERO),
         }
     }
 
@@ -317,7 +324,6 @@ impl Log {
                 self.sync_dir()?;
             }
             self.retire(Arc::clone(segment))?;
-            self.wish_for_spare();
         }
         self.sync.at_most(list.iter().map(|segment| u64::from(segment.tail().bytes)).sum());
         self.shared.segments.store(Arc::new(list));
@@ -329,6 +335,8 @@ impl Log {
                 self.fail("delete");
             }
             synced?;
+            // Not before: a segment that a power cut brings back must not have been overwritten.
+            self.wish_for_spares(gone);
         }
         Ok(before)
     }
@@ -453,10 +461,14 @@ impl Log {
     }
 
     /// Releases the end of the active segment if nothing was written there for a while.
-    pub(crate) fn rest_end(&mut self) {
-        let is_other_way = self.active.mapped.is_mapped() || self.is_recycled();
-        let is_idle = self.active.direct.has_rested() && !is_other_way;
-        if (self.is_recycled_tail_due() || is_idle || self.active.mapped.is_idle())
+    pub(crate) fn rest_end(&mut self, now: Duration) {
+        let log_end = self.shared.offsets.log_end();
+        if self.last_seen.0 != log_end {
+            self.last_seen = (log_end, now);
+        }
+        let is_reserved = self.is_recycled() || self.active.direct.is_open();
+        let is_idle = is_reserved && now.saturating_sub(self.last_seen.1) >= IDLE_TIME;
+        if (is_idle || self.is_recycled_tail_due(now) || self.active.mapped.is_idle())
             && self.check_usable().is_ok()
             && !self.is_tail_taken()
             && let Err(error) = self.leave_end()

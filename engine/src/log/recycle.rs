@@ -17,7 +17,7 @@ use super::roll::{NewSegment, create_indexes};
 use super::{Log, RetiredSegment};
 use crate::error::{Error, Result};
 use crate::format::HEADER_BYTES;
-use crate::io::{BLOCK_BYTES, Disk, FileRef, OpenMode, Switch};
+use crate::io::{BLOCK_BYTES, Disk, FileRef, OpenMode, Switch, check_fs_health};
 use crate::planted::{Bug, planted};
 use crate::segment::{TIME_ENTRY, names, recycled};
 use crate::sync::Mutex;
@@ -79,8 +79,6 @@ pub(super) struct Recycling {
 struct RecycledTail {
     timestamp: i64,
     until: Duration,
-    /// The size of the segment at the last check for idleness.
-    checked_bytes: Option<u32>,
 }
 
 impl RetiredSegment {
@@ -151,6 +149,8 @@ fn prepare(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
     if !file.evict_unshared()? {
         return Ok(false);
     }
+    // On a file system that has stopped writing, the deletion may never have reached the disk.
+    check_fs_health(disk, path.ancestors().nth(2).unwrap_or(path))?;
     file.write_all_at(&ZEROS, 0)?;
     file.sync_data().map(|()| true)
 }
@@ -191,12 +191,13 @@ impl Log {
         }
     }
 
-    /// Asks for the file of the segment that was retired last.
-    pub(super) fn wish_for_spare(&mut self) {
+    /// Asks for the files of so many segments that were retired last.
+    pub(super) fn wish_for_spares(&mut self, count: usize) {
         let Some(keep) = self.spare_time() else { return };
-        let spares = Arc::downgrade(self.recycling.spares.get_or_insert_default());
-        if let Some(retired) = self.retired.last_mut().filter(|last| !last.segment.has_damage()) {
-            retired.wish = Some(SpareWish { spares, keep });
+        let spares = self.recycling.spares.get_or_insert_default();
+        let last = self.retired.iter_mut().rev().take(count);
+        for retired in last.filter(|retired| !retired.segment.has_damage()) {
+            retired.wish = Some(SpareWish { spares: Arc::downgrade(spares), keep });
         }
     }
 
@@ -239,7 +240,7 @@ impl Log {
     /// The active segment is this spare from now on.
     pub(super) fn on_recycled(&mut self, spare: &Spare) {
         let (timestamp, until) = (spare.timestamp, self.clock.monotonic() + KEEP_TIME);
-        self.recycling.tail = Some(RecycledTail { timestamp, until, checked_bytes: None });
+        self.recycling.tail = Some(RecycledTail { timestamp, until });
     }
 
     /// Releases the old batches before a batch that recovery could not tell from them.
@@ -262,13 +263,9 @@ impl Log {
             .try_for_each(|block| file.write_all_at(&ZEROS, block as u64))
     }
 
-    /// True if the old batches have had their time, or nothing was appended since the last call.
-    pub(super) fn is_recycled_tail_due(&mut self) -> bool {
-        let bytes = Some(self.active.bytes);
-        self.recycling.tail.as_mut().is_some_and(|tail| {
-            std::mem::replace(&mut tail.checked_bytes, bytes) == bytes
-                || self.clock.monotonic() >= tail.until
-        })
+    /// True if the old batches have had their time.
+    pub(super) fn is_recycled_tail_due(&self, now: Duration) -> bool {
+        self.recycling.tail.as_ref().is_some_and(|tail| now >= tail.until)
     }
 
     /// Makes a recycled active segment an ordinary one.

@@ -164,7 +164,8 @@ impl Log {
     pub(crate) fn files(&self) -> usize {
         let sealed = self.sync.sealed.iter().filter(|(_, file)| file.is_some()).count();
         let running = self.sync.running.as_ref().map_or(0, |running| running.operations);
-        let active = usize::from(self.active.file.is_some()) + self.active.direct.files();
+        let active =
+            usize::from(self.active.file.is_some()) + usize::from(self.active.direct.is_open());
         active + sealed + self.sync.index_files.len() + running
     }
 

@@ -166,7 +166,7 @@ impl Shard {
             }
             for (slot, owned) in self.logs.iter_mut().enumerate() {
                 let Some(owned) = owned else { continue };
-                owned.log.rest_end();
+                owned.log.rest_end(now);
                 self.checkpoints.count(owned);
                 if owned.log.is_unsynced() {
                     self.commit.due().insert(slot);
