@@ -22,6 +22,8 @@ const SETTLE_ROUNDS: u64 = SMALL_SYNCS_MAX as u64 + 2;
 /// The time between two trials doubles from the first of these to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(8);
+/// A trial that sees no appends for so long is dropped, since it would measure the pause.
+const TRIAL_GAP_MAX: Duration = Duration::from_millis(200);
 /// The other way has to be so much faster. Where both keep up with the load, nothing changes.
 const MARGIN: f64 = 1.15;
 
@@ -98,6 +100,8 @@ struct Trial {
     /// When the measurement of this way began, and the bytes since then, or else since the change of ways.
     began: Option<Duration>,
     bytes: u64,
+    /// When it last counted appends.
+    seen: Duration,
 }
 
 impl BypassLimit {
@@ -120,9 +124,11 @@ impl BypassLimit {
         if is_too_heavy && !is_light {
             return true;
         }
+        self.trial.take_if(|trial| now().saturating_sub(trial.seen) > TRIAL_GAP_MAX);
         if self.trial.is_none() && !is_light && now() >= self.next_trial {
+            let seen = now();
             self.trial =
-                Some(Trial { waiting_bytes: 0, journal_rate: None, began: None, bytes: 0 });
+                Some(Trial { waiting_bytes: 0, journal_rate: None, began: None, bytes: 0, seen });
         }
         if let Some(trial) = &mut self.trial
             && let Some(sync_ratio) = trial.count(load, now())
@@ -164,7 +170,7 @@ impl Trial {
     /// Counts appends. At the end of the trial it returns the throughput of syncs as a part of the journal's.
     fn count(&mut self, load: Load, now: Duration) -> Option<f64> {
         self.waiting_bytes = self.waiting_bytes.max(load.waiting_bytes);
-        self.bytes += load.bytes;
+        (self.bytes, self.seen) = (self.bytes + load.bytes, now);
         let Some(began) = self.began else {
             if self.bytes >= SETTLE_ROUNDS * self.waiting_bytes {
                 (self.began, self.bytes) = (Some(now), 0);
@@ -225,6 +231,20 @@ mod tests {
     fn few_bytes_always_take_the_journal_and_very_many_never() {
         assert_eq!(Client::default().run(100 << 10, [1000, 100], 1), 0);
         assert_eq!(Client::default().run(3 << 20, [100, 1000], 1), 100);
+    }
+
+    #[test]
+    fn pauses_of_the_load_do_not_count_against_the_journal() {
+        let mut client = Client::default();
+        // Each burst ends before a trial has measured the journal.
+        for _ in 0..1000 {
+            let load = Load::of(std::iter::repeat_n(16 << 10, 16), 0);
+            for _ in 0..10 {
+                assert!(!client.limit.is_exceeded(load, FRAME, || client.now));
+                client.now += Duration::from_micros(500);
+            }
+            client.now += Duration::from_secs(1);
+        }
     }
 
     #[test]
