@@ -125,7 +125,8 @@ impl Log {
         self.release_end()?;
         // Sealed first: after a kill, a segment that has a successor has its index files whole.
         self.seal_active_index()?;
-        if self.active.cut_back {
+        let is_cut_behind_sync = self.active.mapped.was_cut() && self.sync.covers(base_offset);
+        if self.active.cut_back || is_cut_behind_sync {
             // A sealed segment below the recovery point is trusted to its last byte.
             self.sync_cut()?;
         }

@@ -100,6 +100,11 @@ impl SyncState {
         self.bytes += bytes;
     }
 
+    /// True if the recovery point reaches this offset without a further sync.
+    pub(super) fn covers(&self, offset: i64) -> bool {
+        self.covered >= offset
+    }
+
     /// A direct write has put the active segment on disk up to this offset.
     pub(super) fn written_directly(&mut self, up_to: i64) {
         self.covered = up_to;

@@ -249,6 +249,8 @@ pub(crate) struct MappedEnd {
     length: u64,
     /// The file may be longer than the log: reserved space follows it.
     is_longer: bool,
+    /// Such space was cut off.
+    was_cut: bool,
 }
 
 impl MappedEnd {
@@ -383,7 +385,12 @@ impl MappedEnd {
 
     /// The file ends where the log does now.
     pub(crate) fn is_cut(&mut self) {
-        self.is_longer = false;
+        (self.is_longer, self.was_cut) = (false, true);
+    }
+
+    /// True if reserved space was cut off, which a power cut may bring back.
+    pub(crate) fn was_cut(&self) -> bool {
+        self.was_cut
     }
 
     /// True if it was not written to for a while, or if its first window has waited as long for a write.
