@@ -149,6 +149,17 @@ impl Bug {
         )
     }
 
+    /// True if it shows only in the lives that recycle, whose segments have several blocks.
+    pub(crate) fn is_of_recycling(self) -> bool {
+        matches!(
+            self,
+            Bug::DirectWritePastUnsynced
+                | Bug::RecycledTimestampsIgnored
+                | Bug::RecycledTakesOldTimestamp
+                | Bug::RecycledMarkerComesBack
+        )
+    }
+
     /// True if it shows in lives with retention only.
     pub(crate) fn is_of_retention(self) -> bool {
         matches!(self, Bug::RetentionPassesHighWatermark | Bug::RetentionIgnoresPins)

@@ -189,6 +189,8 @@ impl Host for SimHost {
         let options = settings.try_fold(options, |options, (name, value)| options.set(name, value));
         let process = world().process();
         let storage = process.storage.as_ref().unwrap();
+        let direct_writes = if world().one_in(4) { "on" } else { "auto" };
+        let options = options.and_then(|options| options.set("direct_writes", direct_writes));
         storage.machine.open(Arc::clone(&storage.disk), options.unwrap())
     }
 

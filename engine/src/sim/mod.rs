@@ -7,6 +7,8 @@
 //! | `values.rs` | what its values, and the cursors of a group, must be |
 //! | `producers.rs` | clients with sequences and transactions, and what must be known of them |
 //! | `run.rs` | one life of a directory: work, crash, recovery |
+//! | `plan.rs` | what such a life does |
+//! | `recycle.rs` | recycled segments in such a life |
 //! | `cuts.rs` | truncations and resets in such a life |
 //! | `leases.rs` | leases that are held across them, also half sent |
 //! | `promises.rs` | promises that one crash or one count shows |
@@ -16,6 +18,7 @@
 //! | `park.rs` | partitions that nobody uses, in such a life |
 //! | `state.rs` | values and cursors over a crash at a chosen moment |
 //! | `compaction.rs` | compaction without crashes, record by record |
+//! | `direct.rs` | direct writes over a crash at a chosen moment |
 //! | `epochs.rs` | a fault at every I/O of a close or a change of leader epochs |
 //! | `topics.rs` | a crash at every I/O while a topic is made, grown or deleted |
 //! | `truncation.rs` | a crash at every I/O of a truncation |
@@ -30,15 +33,18 @@ mod backups;
 mod compaction;
 mod copy_in;
 mod cuts;
+mod direct;
 mod epochs;
 mod events;
 mod leases;
 mod member;
 mod model;
 mod park;
+mod plan;
 mod producers;
 mod promises;
 mod read_only;
+mod recycle;
 mod replicas;
 mod retain;
 mod run;
@@ -49,7 +55,8 @@ mod values;
 mod views;
 
 use crate::planted::{Bug, plant};
-use run::{Life, Plan, Seen};
+use plan::{Plan, Seen};
+use run::Life;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -97,7 +104,7 @@ fn no_crash_loses_invents_or_reorders_a_record() {
         AtomicU64::new(0),
         AtomicU64::new(0),
     );
-    let leases_cut = AtomicU64::new(0);
+    let (leases_cut, recycled) = (AtomicU64::new(0), AtomicU64::new(0));
     let start = Instant::now();
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
@@ -111,6 +118,7 @@ fn no_crash_loses_invents_or_reorders_a_record() {
                     deleted.fetch_add(seen.deleted, Ordering::Relaxed);
                     parked.fetch_add(seen.parked, Ordering::Relaxed);
                     leases_cut.fetch_add(seen.leases_cut, Ordering::Relaxed);
+                    recycled.fetch_add(seen.recycled, Ordering::Relaxed);
                     replayed.fetch_add(seen.replayed_bytes, Ordering::Relaxed);
                     let before = crashes.fetch_add(seen.crashes, Ordering::Relaxed);
                     if before / 100_000 != (before + seen.crashes) / 100_000 {
@@ -123,7 +131,7 @@ fn no_crash_loses_invents_or_reorders_a_record() {
     println!(
         "{} crashes over {} seeds from {first}: {} durable acknowledgements, 0 lost; {} I/Os, \
          {} bytes replayed, {} segments deleted by retention, {} times parked, \
-         {} reads of leases that were cut, {:.0} s",
+         {} reads of leases that were cut, {} operations on recycled segments, {:.0} s",
         crashes.into_inner(),
         next.into_inner() - first,
         acknowledged.into_inner(),
@@ -132,6 +140,7 @@ fn no_crash_loses_invents_or_reorders_a_record() {
         deleted.into_inner(),
         parked.into_inner(),
         leases_cut.into_inner(),
+        recycled.into_inner(),
         start.elapsed().as_secs_f64()
     );
 }
@@ -148,6 +157,7 @@ fn what_a_failed_write_leaves_behind_a_shorter_one_is_no_damage() {
         gathers: false,
         parks: false,
         frames: false,
+        direct: false,
         ..Plan::random(1367)
     };
     live(only_appends).unwrap();
@@ -169,6 +179,8 @@ fn short(seed: u64) -> Plan {
         gathers: seed == 4,
         parks: false,
         frames: false,
+        direct: false,
+        recycles: false,
         is_member: false,
         cut_at: None,
         fail_at: None,
@@ -178,17 +190,15 @@ fn short(seed: u64) -> Plan {
 #[test]
 fn a_cut_and_every_fault_at_every_io_of_a_short_life_lose_nothing() {
     let mut lives = 0;
-    for seed in [3, 4, 5] {
-        // Compaction needs a longer life to meet with something to do.
-        let short = |seed| Plan {
-            compacts: seed > 4,
-            operations: if seed > 4 { 60 } else { 30 },
-            ..short(seed)
-        };
-        let seen = run(short(seed), Life::live_through).unwrap();
-        assert_eq!(seen.compacted > 0, seed > 4, "{seen:?}");
-        assert_eq!(seen.copied > 0, seed == 3, "{seen:?}");
-        assert_eq!(seen.handed_over > 0, seed == 4, "{seen:?}");
+    // Compaction needs a longer life to meet with something to do.
+    let compacting = Plan { compacts: true, operations: 60, ..short(5) };
+    let recycling = Plan { direct: true, recycles: true, partitions: 1, ..short(6) };
+    for short in [short(3), short(4), compacting, recycling] {
+        let seen = run(short, Life::live_through).unwrap();
+        assert_eq!(seen.compacted > 0, short.compacts, "{seen:?}");
+        assert!(seen.copied > 0 || !short.copies, "{seen:?}");
+        assert_eq!(seen.handed_over > 0, short.gathers, "{seen:?}");
+        assert_eq!(seen.recycled > 0, short.recycles, "{seen:?}");
         for at in 0..seen.ios {
             let errnos =
                 [libc::EIO, libc::ENOSPC, libc::EINTR, libc::EROFS, libc::EMFILE, libc::EFBIG];
@@ -200,8 +210,8 @@ fn a_cut_and_every_fault_at_every_io_of_a_short_life_lose_nothing() {
             };
             for errno in [0].iter().chain(chosen).copied() {
                 let plan = match errno {
-                    0 => Plan { cut_at: Some(at), ..short(seed) },
-                    errno => Plan { fail_at: Some((at, errno)), ..short(seed) },
+                    0 => Plan { cut_at: Some(at), ..short },
+                    errno => Plan { fail_at: Some((at, errno)), ..short },
                 };
                 run(plan, Life::live_through)
                     .unwrap_or_else(|what| panic!("I/O {at}, errno {errno}: {what}"));
@@ -215,8 +225,8 @@ fn a_cut_and_every_fault_at_every_io_of_a_short_life_lose_nothing() {
 /// Runs lives with a bug planted until one is caught; gives how many that took.
 fn lives_until_caught(bug: Bug, lives: u64) -> Option<u64> {
     let plan = |seed| {
-        let mut plan =
-            Plan { power_only: true, cuts: bug.is_of_truncation(), ..Plan::random(seed) };
+        let (cuts, direct) = (bug.is_of_truncation(), bug == Bug::DirectWritePastUnsynced);
+        let mut plan = Plan { power_only: true, cuts, direct, ..Plan::ordinary(seed) };
         let by_faults = [
             Bug::SyncAgain,
             Bug::SyncBelieved,
@@ -232,12 +242,22 @@ fn lives_until_caught(bug: Bug, lives: u64) -> Option<u64> {
         plan.copies = matches!(bug, Bug::CopyInUnchecked | Bug::CopyInUnstamped);
         plan.gathers = bug == Bug::TakePastFailure;
         plan.compacts = matches!(bug, Bug::SwapBeforeSync | Bug::SourcesBeforeNames);
-        plan.parks = matches!(bug, Bug::ParkedUnsynced | Bug::ParkedWithoutLogStart);
+        plan.parks = matches!(
+            bug,
+            Bug::ParkedUnsynced | Bug::ParkedWithoutLogStart | Bug::SnapshotOfLastBatches
+        );
+        if bug == Bug::SnapshotOfLastBatches {
+            (plan.partitions, plan.operations) = (1, 150);
+        }
         plan.frames = bug == Bug::FramesOutOfOrder;
         if bug.is_of_truncation() {
             plan.crashes = 3;
         }
-        plan
+        if bug.is_of_recycling() {
+            Plan { direct: direct || seed % 2 == 0, ..plan.recycling() }
+        } else {
+            plan
+        }
     };
     plant(Some(bug));
     let caught = (1..=lives).find(|seed| live(plan(*seed)).is_err());
@@ -252,6 +272,20 @@ fn lives_until_caught(bug: Bug, lives: u64) -> Option<u64> {
 fn each_planted_bug_of_copies_is_caught() {
     for bug in [Bug::CopyInUnchecked, Bug::CopyInUnstamped] {
         let lives = lives_until_caught(bug, 20_000);
+        println!("{bug:?}: caught after {lives:?} lives");
+        assert!(lives.is_some(), "{bug:?} was not caught");
+    }
+}
+
+#[test]
+fn each_planted_bug_of_direct_writes_and_recycling_is_caught() {
+    for bug in [
+        Bug::DirectWritePastUnsynced,
+        Bug::RecycledTimestampsIgnored,
+        Bug::RecycledTakesOldTimestamp,
+        Bug::RecycledMarkerComesBack,
+    ] {
+        let lives = lives_until_caught(bug, 3_000);
         println!("{bug:?}: caught after {lives:?} lives");
         assert!(lives.is_some(), "{bug:?} was not caught");
     }

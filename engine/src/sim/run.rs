@@ -4,7 +4,9 @@
 
 use super::leases::Leases;
 use super::model::{Died, Model, Stored, is_tombstone, key_of};
+use super::plan::{Plan, Seen};
 use super::producers::{self, CLIENTS, Client};
+use super::recycle::with_switches;
 use super::retain::Terms;
 use super::values::{Held, Values};
 use crate::config::{CleanupPolicy, Config, EngineOptions, PartitionConfig};
@@ -20,88 +22,6 @@ use std::time::Duration;
 const DIR: &str = "/data";
 const TOPIC: &str = "t";
 const GROUP: &str = "g";
-
-/// What a run does and what befalls it.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Plan {
-    pub(super) seed: u64,
-    pub(super) partitions: u32,
-    /// Operations between two crashes.
-    pub(super) operations: u32,
-    /// Crashes in a row.
-    pub(super) crashes: u32,
-    /// Power cuts only.
-    pub(super) power_only: bool,
-    /// One call in so many fails, of a million; with an errno that fits it.
-    pub(super) faults: u32,
-    /// Retention, pins and changes of settings are among the work.
-    pub(super) retention: bool,
-    /// Records have keys, and the log is compacted now and then.
-    pub(super) compacts: bool,
-    /// Much of the work is truncation, and leases are held across it.
-    pub(super) cuts: bool,
-    /// Appends from descriptors are among the work.
-    pub(super) copies: bool,
-    /// Records handed over one by one are among the work.
-    pub(super) gathers: bool,
-    /// Partitions are parked often, not now and then.
-    pub(super) parks: bool,
-    /// Nearly all is durable appends, so that several frames are under way.
-    pub(super) frames: bool,
-    /// The directory is that of a broker in a cluster, which must never take a crash for a loss.
-    pub(super) is_member: bool,
-    /// The crash comes at this I/O of the life instead of a random one.
-    pub(super) cut_at: Option<u64>,
-    /// This I/O of the life fails with this errno.
-    pub(super) fail_at: Option<(u64, i32)>,
-}
-
-impl Plan {
-    pub(super) fn random(seed: u64) -> Plan {
-        let mut rng = Rng::new(seed);
-        // One in three retains, one in three compacts.
-        let kind = rng.below(3);
-        Plan {
-            seed,
-            partitions: 1 + u32::try_from(rng.below(3)).unwrap(),
-            operations: 8 + u32::try_from(rng.below(40)).unwrap(),
-            crashes: 1 + u32::try_from(rng.below(3)).unwrap(),
-            power_only: false,
-            faults: if rng.below(4) == 0 { 2_000 } else { 0 },
-            retention: kind == 0,
-            compacts: kind == 1,
-            cuts: rng.below(4) == 0,
-            copies: seed.is_multiple_of(2),
-            gathers: seed.is_multiple_of(3),
-            parks: seed.is_multiple_of(5),
-            frames: false,
-            is_member: seed % 7 == 6,
-            cut_at: None,
-            fail_at: None,
-        }
-    }
-}
-
-/// What a run saw.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Seen {
-    pub(super) crashes: u64,
-    pub(super) ios: u64,
-    pub(super) acknowledged: u64,
-    pub(super) recovered: u64,
-    pub(super) replayed_bytes: u64,
-    /// Segments that retention deleted.
-    pub(super) deleted: u64,
-    pub(super) compacted: u64,
-    /// Appends from descriptors.
-    pub(super) copied: u64,
-    /// Records taken one by one.
-    pub(super) handed_over: u64,
-    /// Times that a partition was parked.
-    pub(super) parked: u64,
-    /// Reads of leases that a truncation had cut.
-    pub(super) leases_cut: u64,
-}
 
 /// The directory, its oracles, and what is under way.
 pub(super) struct Life {
@@ -206,9 +126,10 @@ impl Life {
         config.mailbox_requests_max = 64;
         config.checkpoint_interval_ms = 100;
         config.file_delete_delay_ms = 0;
-        config.open_files_max = Some(4);
+        // A log that has to close its file gives up its recycled segment.
+        config.open_files_max = Some(if self.plan.recycles { 32 } else { 4 });
         config.partition = PartitionConfig {
-            segment_bytes: 1024 + u32::try_from(self.plan.seed % 4).unwrap() * 700,
+            segment_bytes: self.plan.segment_bytes(),
             index_interval_bytes: 200,
             cleanup_policy: match self.plan.compacts {
                 true => CleanupPolicy::Compact,
@@ -222,7 +143,8 @@ impl Life {
     }
 
     fn options(&self) -> EngineOptions {
-        EngineOptions::from(self.config()).cluster_member(self.plan.is_member)
+        let options = EngineOptions::from(self.config()).cluster_member(self.plan.is_member);
+        with_switches(options, self.plan.direct, self.plan.recycles)
     }
 
     /// All of it: work, crash, recovery, as often as planned, then a clean close and a look at it.
@@ -258,6 +180,7 @@ impl Life {
         }
         let started = self.start(Died::Nobody);
         if started.is_ok() {
+            self.begin_recycling();
             for _ in 0..self.plan.operations {
                 self.operation();
             }
@@ -347,6 +270,7 @@ impl Life {
     }
 
     fn work_until_crash(&mut self) -> Died {
+        self.begin_recycling();
         let died = match self.plan.power_only || self.rng.below(3) > 0 {
             true => Died::Machine,
             false => Died::Process,
@@ -358,7 +282,10 @@ impl Life {
         self.world.set_knobs(Knobs { aborts, ..knobs() });
         let at = match self.plan.cut_at {
             Some(at) => at,
-            None => self.world.ios() + self.rng.below(u64::from(self.plan.operations) * 6),
+            None => {
+                let ios_each = if self.plan.recycles { 3 } else { 6 };
+                self.world.ios() + self.rng.below(u64::from(self.plan.operations) * ios_each)
+            }
         };
         self.world.cut_at(at, kind);
         if let Some((at, errno)) = self.plan.fail_at {
@@ -446,6 +373,9 @@ impl Life {
         if self.plan.cuts {
             self.use_leases(at);
         }
+        if self.plan.recycles {
+            return self.recycle_operation(at);
+        }
         if self.plan.frames {
             return match self.rng.below(10) {
                 0..=6 => self.append(at, Durability::Durable),
@@ -519,7 +449,12 @@ impl Life {
     }
 
     fn append(&mut self, at: usize, durability: Durability) {
-        let (number, count, batch) = self.build_batch();
+        let batch = self.build_batch();
+        self.submit(at, batch, durability);
+    }
+
+    pub(super) fn submit(&mut self, at: usize, batch: (u64, i64, Vec<u8>), durability: Durability) {
+        let (number, count, batch) = batch;
         let options = AppendOptions { durability, leader_epoch: None::<LeaderEpoch> };
         // A full mailbox is no answer about the batch.
         if let Ok(answer) = self.partitions[at].start_append(batch, options) {
@@ -764,7 +699,7 @@ impl Life {
         panic!("seed {}: answers never came\n{}", self.plan.seed, self.world.trace());
     }
 
-    fn flush(&mut self, at: usize) {
+    pub(super) fn flush(&mut self, at: usize) {
         self.settle();
         let flushed = self.partitions[at].flush();
         say!(self, "partition {at} flushed: {flushed:?}");

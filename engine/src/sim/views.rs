@@ -10,7 +10,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::number;
+use super::{number, recycle};
 use crate::config::{CleanupPolicy, Config, PartitionConfig};
 use crate::engine::{Engine, Threads};
 use crate::format::{Batch, BatchBuilder, Batches, Codec};
@@ -65,6 +65,8 @@ struct Writer {
     told: Arc<Mutex<Told>>,
     next_number: u64,
     compacts: bool,
+    direct: bool,
+    recycles: bool,
 }
 
 impl Writer {
@@ -77,6 +79,8 @@ impl Writer {
             told: Arc::default(),
             next_number: 1,
             compacts: seed.is_multiple_of(3),
+            direct: seed % 5 > 2,
+            recycles: matches!(seed % 12, 2 | 7 | 10),
         }
     }
 
@@ -87,9 +91,9 @@ impl Writer {
         config.reserve_bytes = 0;
         config.checkpoint_interval_ms = 100;
         config.file_delete_delay_ms = 0;
-        config.open_files_max = Some(4);
+        config.open_files_max = Some(if self.recycles { 32 } else { 4 });
         config.partition = PartitionConfig {
-            segment_bytes: 1024,
+            segment_bytes: if self.recycles { recycle::SEGMENT_BYTES } else { 1024 },
             index_interval_bytes: 200,
             retention_ms: None,
             delete_retention_ms: 1 << 40,
@@ -104,13 +108,27 @@ impl Writer {
     }
 
     fn open(&mut self) -> crate::Result<()> {
-        let engine = Engine::open_on(self.config(), self.world.disk(), None, Threads::Caller)?;
+        let options = recycle::with_switches(self.config().into(), self.direct, self.recycles);
+        let engine = Engine::open_on(options, self.world.disk(), None, Threads::Caller)?;
         let partition = match engine.partition("t", 0) {
             Err(Error::NotFound { .. }) => self.create(&engine)?,
             partition => partition?,
         };
         self.told.lock().shown = Shown::Open(partition.log_aside()?);
         (self.engine, self.partition) = (Some(engine), Some(partition));
+        if self.recycles && self.next_number == 1 { self.make_spares() } else { Ok(()) }
+    }
+
+    /// Fills and deletes two segments, so that the life begins in a recycled one.
+    fn make_spares(&mut self) -> crate::Result<()> {
+        (0..30).try_for_each(|_| self.append())?;
+        self.partition.as_ref().unwrap().delete_records(Offset(22))?;
+        let engine = self.engine.as_ref().unwrap();
+        // A sync that is under way has the files open.
+        (0..8).for_each(|_| engine.turn());
+        engine.keep()?;
+        (0..4).try_for_each(|_| self.append())?;
+        assert!(self.world.peek("/data/t-0/00000000000000000033.recycled").is_some());
         Ok(())
     }
 
@@ -148,7 +166,11 @@ impl Writer {
         let options =
             if self.rng.coin() { AppendOptions::durable() } else { AppendOptions::default() };
         let partition = self.partition.as_ref().unwrap();
-        let info = partition.append(batch.build().unwrap(), options)?;
+        let batch = match self.recycles {
+            true => recycle::uniform_batch(number, number.cast_signed()),
+            false => batch.build().unwrap(),
+        };
+        let info = partition.append(batch, options)?;
         self.told.lock().given.insert(number, Some(info.base_offset.0));
         Ok(())
     }

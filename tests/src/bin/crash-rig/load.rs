@@ -6,8 +6,8 @@ use crate::report::{Event, HoleKind, now_ns, say};
 use loglane::format::{BatchBuilder, Batches, Codec};
 use loglane::io::BackendChoice;
 use loglane::{
-    AppendOptions, Completion, CompletionQueue, Config, Durability, Engine, Error, FetchOptions,
-    Isolation, Offset, Partition, PartitionConfig,
+    AppendOptions, Completion, CompletionQueue, Config, Durability, Engine, EngineOptions, Error,
+    FetchOptions, Isolation, Offset, Partition, PartitionConfig,
 };
 use std::collections::VecDeque;
 use std::path::Path;
@@ -39,9 +39,14 @@ fn open(dir: &Path, random: &mut Random) -> loglane::Result<Engine> {
     config.shards = 2;
     config.backend = if random.one_in(3) { BackendChoice::Plain } else { BackendChoice::Auto };
     config.checkpoint_interval_ms = 100;
-    config.file_delete_delay_ms = 20;
+    config.file_delete_delay_ms = if random.one_in(2) { 20 } else { 0 };
     config.partition = settings(random);
-    Engine::open(config)
+    // The rig's load is too light for either to begin by itself.
+    let mut options = EngineOptions::from(config);
+    for name in ["direct_writes", "recycle_segments"] {
+        options = options.set(name, if random.one_in(2) { "on" } else { "auto" })?;
+    }
+    Engine::open_with(options)
 }
 
 fn settings(random: &mut Random) -> PartitionConfig {

@@ -43,6 +43,10 @@ fn start(dir: &Path) -> Outcome<Server> {
     for (name, value) in SETTINGS {
         properties.set(name, value)?;
     }
+    // The rig's load is too light for direct writes to begin by themselves. Process ids are as good as a coin here.
+    if (std::process::id() / 2).is_multiple_of(2) {
+        properties.set("loglane.direct.writes", "on")?;
+    }
     properties.apply(&mut options)?;
     Ok(Server::start(options)?)
 }
