@@ -4,13 +4,14 @@
 
 use super::limit::{Recycled, write_loop};
 use super::work::{ROOM_USUAL, Work};
-use super::{Figures, Round, batch_of, print_rates, sample_batch, sample_value, timed};
+use super::{Figures, Round, batch_at, batch_of, print_rates, sample_batch, sample_value, timed};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use clap::{Args, ValueEnum};
+use loglane::io::{Clock, SystemClock};
 use loglane::{
     AppendOptions, Appender, AppenderOptions, Bytes, Completion, CompletionQueue, CompletionSink,
-    Durability, Engine, Error, NewRecord, Partition, ToAppend,
+    Durability, Engine, Error, NewRecord, Partition, SettingsChange, ToAppend,
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -24,6 +25,10 @@ const SUSTAINED_S: f64 = 30.0;
 const SUSTAINED_BYTES_KEPT: u64 = 4 << 30;
 /// The time of one round of either side.
 const ROUND: Duration = Duration::from_millis(250);
+/// With retention, the engine first runs until it recycles segments, but no longer than this.
+const WARM_MAX: Duration = Duration::from_secs(60);
+/// With retention, batches get a new timestamp this often.
+const RENEW: Duration = Duration::from_millis(10);
 /// The largest number of bytes in one round. They fit into the page cache before the kernel begins to write them back.
 const ROUND_BYTES_MAX: u64 = 512 << 20;
 
@@ -59,6 +64,9 @@ pub(crate) struct Append {
     /// Appends submitted with one call, all to the same partition
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     together: u16,
+    /// Let retention keep this many bytes of each partition, in segments of that size, which the engine may then recycle
+    #[arg(long, value_parser = crate::arguments::bytes_usize, conflicts_with_all = ["build", "appender"])]
+    retention_bytes: Option<usize>,
     /// Threads that own partitions [default: one for each core]
     #[arg(long)]
     shards: Option<usize>,
@@ -101,7 +109,15 @@ impl Append {
         let mut driver = Driver::new(&batch, records, self.class, in_flight)?;
         driver.builds = self.build.then(|| sample_value(self.record_bytes));
         driver.together = usize::from(self.together).min(in_flight);
-        let partitions = engine.create_topic("bench", self.partitions)?;
+        let partitions = engine.create_topic_with("bench", self.partitions, &self.settings())?;
+        if let Some(bytes) = self.retention_bytes {
+            driver.renews = Some((sample_value(self.record_bytes), Instant::now()));
+            driver.batch = dated_batch(&sample_value(self.record_bytes), records)?;
+            // The fifth segment is the first that can be a recycled one.
+            let bytes = (5 * bytes as u64).saturating_mul(self.partitions.into());
+            driver.round(&partitions, WARM_MAX, bytes)?;
+            driver.latencies_ns.clear();
+        }
         let value = sample_value(self.record_bytes);
         let record = NewRecord {
             timestamp: 1_700_000_000_000,
@@ -151,10 +167,12 @@ impl Append {
             let traffic = work.device.since(before);
             // This deletes old records as retention would, so that each round has new segments and the disk does not
             // fill.
-            for partition in &partitions {
-                partition.delete_records(partition.log_end_offset())?;
+            if self.retention_bytes.is_none() {
+                for partition in &partitions {
+                    partition.delete_records(partition.log_end_offset())?;
+                }
+                wait_for_unlinks(engine.dir());
             }
-            wait_for_unlinks(engine.dir());
             if std::mem::replace(&mut warm, true) {
                 measured += round.time;
                 figures.limit.push(limit);
@@ -181,6 +199,15 @@ impl Append {
             setup.insert("per_second_bytes".into(), json!(driver.per_second));
         }
         Ok(figures.with("append", setup))
+    }
+
+    fn settings(&self) -> SettingsChange {
+        match self.retention_bytes {
+            Some(bytes) => SettingsChange::new()
+                .segment_bytes(u32::try_from(bytes).unwrap_or(u32::MAX))
+                .retention_bytes(Some(bytes as u64)),
+            None => SettingsChange::new(),
+        }
     }
 
     fn in_flight_max(&self) -> usize {
@@ -218,6 +245,11 @@ fn hand_over(
     Ok(round)
 }
 
+/// A batch with the present time, as a producer makes it. A recycled segment takes only batches that are later than its old ones.
+fn dated_batch(value: &[u8], records: u64) -> Result<Bytes, Failure> {
+    Ok(batch_at(SystemClock::default().now_ms(), value, records)?.into_bytes())
+}
+
 /// Waits until the deleted files of a round are removed, so that the next round does not pay for it.
 fn wait_for_unlinks(dir: &std::path::Path) {
     /// The engine removes files much sooner. The bench does not wait longer than this.
@@ -238,6 +270,8 @@ struct Driver {
     batch: Bytes,
     /// The value of each record, if batches are made anew.
     builds: Option<Vec<u8>>,
+    /// The same if the batch gets the present time now and then, with when it did last.
+    renews: Option<(Vec<u8>, Instant)>,
     records: u64,
     options: AppendOptions,
     in_flight_max: usize,
@@ -265,6 +299,7 @@ impl Driver {
         Ok(Driver {
             batch: Bytes::copy_from_slice(batch),
             builds: None,
+            renews: None,
             records,
             options: AppendOptions { durability, leader_epoch: None },
             in_flight_max: in_flight_max.max(1),
@@ -365,6 +400,9 @@ impl Driver {
                 self.queue.wait(&mut self.done, Duration::from_secs(1));
             }
             let now = Instant::now();
+            if let Some((value, at)) = self.renews.as_mut().filter(|(_, at)| now - *at > RENEW) {
+                (self.batch, *at) = (dated_batch(value, self.records)?, now);
+            }
             for completion in self.done.drain(..) {
                 completion.result?;
                 let token = usize::try_from(completion.token).unwrap_or(usize::MAX);

@@ -308,10 +308,14 @@ fn sample_value(bytes: usize) -> Vec<u8> {
 
 /// A batch with this many records of the same value.
 fn batch_of(value: &[u8], records: u64) -> Result<BuiltBatch, Failure> {
+    batch_at(1_700_000_000_000, value, records)
+}
+
+fn batch_at(timestamp: i64, value: &[u8], records: u64) -> Result<BuiltBatch, Failure> {
     let mut builder = BatchBuilder::new(Codec::None);
     for _ in 0..records {
         builder
-            .append(1_700_000_000_000, None, Some(value), &[])
+            .append(timestamp, None, Some(value), &[])
             .map_err(|e| Failure::usage(e.to_string(), "use smaller batches"))?;
     }
     builder.finish().map_err(|e| Failure::usage(e.to_string(), "use other sizes"))
