@@ -132,7 +132,10 @@ impl Shard {
 
     fn gathers_for(&mut self, slot: Slot) -> bool {
         let queued = self.logs.get(slot).and_then(Option::as_ref).map_or(0, |o| o.queue.len());
-        self.direct.gather.take_if(|gather| gather.slot == slot && queued >= gather.requests);
+        self.direct.gather.take_if(|gather| {
+            gather.slot == slot
+                && (queued >= gather.requests || self.clock.monotonic() >= gather.until)
+        });
         self.direct.gather.as_ref().is_some_and(|gather| gather.slot == slot)
     }
 
