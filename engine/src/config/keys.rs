@@ -153,8 +153,8 @@ mod tests {
         for key in KEYS {
             let before = (key.get)(&options);
             let other = match before.as_str() {
-                "auto" if key.name == "mapped" => "off",
-                "auto" => "plain",
+                "auto" if key.name == "backend" => "plain",
+                "auto" => "off",
                 "false" => "true",
                 "7" => "8",
                 _ => "7",
