@@ -18,13 +18,11 @@ use crate::io::Done;
 use crate::journal::{self, Availability, Sink};
 use crate::log::{AppendRequest, Log, SyncOutcome};
 use crate::offset::Offset;
-use std::collections::VecDeque;
-use std::time::Duration;
 
 /// A log that the shard owns, with its queued appends and its waiters.
 pub(super) struct OwnedLog {
     pub(super) log: Box<Log>,
-    pub(super) queue: VecDeque<AppendRequest<AppendReply>>,
+    pub(super) queue: Vec<AppendRequest<AppendReply>>,
     pub(super) waiters: Vec<Waiter>,
     /// Its unsynced bytes and open files, as they were last counted.
     pub(super) share: Share,
@@ -35,8 +33,8 @@ pub(super) struct OwnedLog {
     /// The changes written so far are durable when all below this number are.
     pub(super) changed_below: u64,
     pub(super) journal_bypass: JournalBypass,
-    /// Until then it counts as read, and gets no direct writes.
-    pub(super) is_read_until: Duration,
+    /// Until this second of the steady clock it counts as read, and gets no direct writes. A parked partition keeps its slot, so this is small.
+    pub(super) read_until_s: u32,
 }
 
 /// A request that waits for an offset to become durable.
@@ -59,14 +57,14 @@ impl OwnedLog {
     pub(super) fn new(log: Box<Log>) -> OwnedLog {
         OwnedLog {
             log,
-            queue: VecDeque::new(),
+            queue: Vec::new(),
             waiters: Vec::new(),
             share: Share::default(),
             changes: Vec::new(),
             changed: Vec::new(),
             changed_below: 0,
             journal_bypass: JournalBypass::default(),
-            is_read_until: Duration::ZERO,
+            read_until_s: 0,
         }
     }
 

@@ -20,8 +20,8 @@ pub(super) const DIRECT_TOKEN: u64 = 1 << 46;
 const WRITE_BYTES_MAX: usize = 4 << 20;
 /// The most writes that a shard has under way, each with a buffer of its own.
 const WRITES_MAX: usize = if cfg!(test) { 2 } else { 4 };
-/// A partition counts as read for so long after a read.
-const READ_TIME: Duration = Duration::from_secs(10);
+/// A partition counts as read for so many seconds after a read.
+const READ_TIME_S: u32 = 10;
 /// A write waits for the callers of the last one for at most this part of the time that that one took.
 const GATHER_PART: u32 = 3;
 const GATHER_MAX: Duration = Duration::from_micros(500);
@@ -109,14 +109,14 @@ impl Shard {
         let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { return false };
         let is_wanted = match self.direct.switch {
             Switch::Auto if owned.journal_bypass.is_on() => {
-                let now = self.clock.monotonic();
+                let now_s = u32::try_from(self.clock.monotonic().as_secs()).unwrap_or(u32::MAX);
                 if owned.log.shared.was_read.swap(false, Ordering::Relaxed) {
-                    owned.is_read_until = now + READ_TIME;
+                    owned.read_until_s = now_s.saturating_add(READ_TIME_S);
                 }
                 // A write to new blocks also changes their extents, which only pays for many bytes.
                 let bytes: u64 = owned.queue.iter().map(|request| request.reply.bytes).sum();
                 let is_large = bytes > self.commit.journal.frame_payload_max();
-                now >= owned.is_read_until && (is_large || owned.log.is_recycled())
+                now_s >= owned.read_until_s && (is_large || owned.log.is_recycled())
             }
             Switch::On => true,
             Switch::Auto | Switch::Off => false,
@@ -151,9 +151,12 @@ impl Shard {
         let count = fitting.count().max(1);
         owned.log.stage_last_block(&mut staging);
         let files_max = self.checkpoints.files_of_turn();
-        let requests = dequeue(&mut owned.queue, count, &mut self.for_disk_bytes);
+        let mut queue = owned.queue.drain(..);
+        let requests = queue.by_ref().take(count).map(|one| dequeue(one, &mut self.for_disk_bytes));
         let staged = owned.log.stage(requests, files_max, &mut staging, None, &mut self.outcomes);
-        if !owned.queue.is_empty() {
+        let left: Vec<_> = queue.collect();
+        if !left.is_empty() {
+            owned.queue = left;
             self.dirty.push(slot);
         }
         self.spent.leave(&mut staging.spent);

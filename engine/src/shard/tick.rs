@@ -23,7 +23,6 @@ use crate::journal::{Ahead, Availability, Committer, Reaped, Sink};
 use crate::log::{AppendRequest, Log, Staged, Staging, WriteOutcome};
 use crate::offset::Offset;
 use crate::planted::{Bug, planted};
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -359,7 +358,7 @@ impl Shard {
                 if request.reply.durability == Durability::Durable {
                     self.for_disk_bytes += request.reply.bytes;
                 }
-                owned.queue.push_back(request);
+                owned.queue.push(request);
             }
             None => {
                 self.inflight_bytes.fetch_sub(request.reply.bytes, Ordering::AcqRel);
@@ -517,10 +516,13 @@ impl Shard {
         let ready = ready && !owned.journal_bypass.is_on();
         let mut sink = Sink { commit: &mut self.commit, owner: slot };
         let ahead: Option<&mut dyn Ahead> = if ready { Some(&mut sink) } else { None };
-        let requests = dequeue(&mut owned.queue, count, &mut self.for_disk_bytes);
+        let mut queue = owned.queue.drain(..);
+        let requests = queue.by_ref().take(count).map(|one| dequeue(one, &mut self.for_disk_bytes));
         let (staging, outcomes) = (&mut self.staging, &mut self.outcomes);
         let staged = owned.log.stage(requests, files_max, staging, ahead, outcomes);
-        if !owned.queue.is_empty() {
+        let left: Vec<_> = queue.collect();
+        if !left.is_empty() {
+            owned.queue = left;
             self.dirty.push(slot);
         }
         self.staged.push((slot, staged));
@@ -689,19 +691,16 @@ impl Shard {
     }
 }
 
-/// Takes up to `count` appends off a queue, as they are asked for.
-pub(super) fn dequeue<'a>(
-    queue: &'a mut VecDeque<AppendRequest<AppendReply>>,
-    count: usize,
-    for_disk_bytes: &'a mut u64,
-) -> impl Iterator<Item = AppendRequest<AppendReply>> + 'a {
-    std::iter::from_fn(|| queue.pop_front()).take(count).map(|mut request| {
-        *for_disk_bytes -= if is_durable(&request) { request.reply.bytes } else { 0 };
-        if let Reply::Accumulator(to) = &mut request.reply.reply {
-            request.bytes = to.take();
-        }
-        request
-    })
+/// Readies an append that leaves its queue to be staged.
+pub(super) fn dequeue(
+    mut request: AppendRequest<AppendReply>,
+    for_disk_bytes: &mut u64,
+) -> AppendRequest<AppendReply> {
+    *for_disk_bytes -= if is_durable(&request) { request.reply.bytes } else { 0 };
+    if let Reply::Accumulator(to) = &mut request.reply.reply {
+        request.bytes = to.take();
+    }
+    request
 }
 
 pub(super) fn is_durable(request: &AppendRequest<AppendReply>) -> bool {
