@@ -68,7 +68,8 @@ pub struct Config {
     pub reserve_bytes: u64,
     /// The file of a deleted segment is removed after this time, but not before the last lease on it is
     /// released. A close of the engine removes it too. If a limit of size has deleted the segment, its file is
-    /// removed after half a second at the latest. Kafka's `file.delete.delay.ms`, default 60 s.
+    /// removed after half a second at the latest. A file that is recycled (`recycle_segments`) stays longer.
+    /// Kafka's `file.delete.delay.ms`, default 60 s.
     pub file_delete_delay_ms: u64,
     /// The engine looks for records to delete this often. 100 ms to a day, default 5 min (Kafka's
     /// `log.retention.check.interval.ms`), the first time after 30 s. It also looks when space is short and,

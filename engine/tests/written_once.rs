@@ -98,6 +98,14 @@ impl Rig {
         assert_eq!(identity(&active), before, "the deleted segment is the next one");
         active
     }
+
+    /// A copy of the directory as a crash would leave it.
+    fn crash(&self) -> TempDir {
+        let (copy, mut cp) = (folder().unwrap(), std::process::Command::new("cp"));
+        cp.arg("-a").arg(self.dir.path().join(".")).arg(copy.path());
+        assert!(cp.status().unwrap().success());
+        copy
+    }
 }
 
 fn offsets_in(segment: &Path) -> Vec<i64> {
@@ -140,11 +148,7 @@ fn nobody_sees_the_old_batches_of_a_recycled_segment_and_a_close_leaves_none() {
 fn recovery_leaves_kafka_nothing_of_the_deleted_segment() {
     let Some(rig) = Rig::new(3_600_000) else { return };
     let active = rig.recycle();
-    let copy = folder().unwrap();
-    let mut cp = std::process::Command::new("cp");
-    assert!(
-        cp.arg("-a").arg(rig.dir.path().join(".")).arg(copy.path()).status().unwrap().success()
-    );
+    let copy = rig.crash();
 
     let engine = Engine::open(small_segments(copy.path())).unwrap();
     assert_eq!(read_dense(&engine.partition("t", 0).unwrap(), 50, 1 << 20), 54);
@@ -152,6 +156,51 @@ fn recovery_leaves_kafka_nothing_of_the_deleted_segment() {
     let folder = copy.path().join("t-0");
     assert_eq!(fs::metadata(folder.join(active.file_name().unwrap())).unwrap().len(), length_of(3));
     assert_eq!([files(&folder, ".recycled"), files(&folder, ".cut")].concat(), [] as [PathBuf; 0]);
+}
+
+/// A batch of one record at this offset, with the timestamp of the deleted segment's first one.
+fn early_batch(offset: i64) -> Vec<u8> {
+    [&offset.to_be_bytes(), &batch(0, 1, 1000)[8..]].concat()
+}
+
+#[test]
+fn a_marker_that_another_program_has_left_deletes_none_of_its_batches() {
+    for (appended, end, kept_aside) in [(1, 54, 1), (2, 56, 0), (60, 114, 0)] {
+        let Some(rig) = Rig::new(3_600_000) else { return };
+        let active = rig.recycle();
+        let copy = rig.crash();
+        let folder = copy.path().join("t-0");
+        let active = folder.join(active.file_name().unwrap());
+        let mut bytes = fs::read(&active).unwrap();
+        bytes.truncate(length_of(3).try_into().unwrap());
+        bytes.extend((54..54 + appended).flat_map(early_batch));
+        fs::write(&active, bytes).unwrap();
+
+        let engine = Engine::open(small_segments(copy.path())).unwrap();
+        assert_eq!(engine.partition("t", 0).unwrap().log_end_offset(), Offset(end));
+        let aside: Vec<_> =
+            files(&folder, ".cut").iter().map(|cut| fs::read(cut).unwrap()).collect();
+        assert_eq!(aside, vec![early_batch(54); kept_aside]);
+    }
+}
+
+#[test]
+fn a_marker_of_a_later_version_is_refused_and_nothing_is_truncated() {
+    let Some(rig) = Rig::new(3_600_000) else { return };
+    let active = rig.recycle();
+    let copy = rig.crash();
+    let folder = copy.path().join("t-0");
+    let marker = files(&folder, ".recycled").remove(0);
+    fs::write(&marker, b"LGLRCY02 and what it says").unwrap();
+
+    let opened = Engine::open(small_segments(copy.path()));
+    let error = opened.and_then(|engine| engine.partition("t", 0).map(drop)).unwrap_err();
+    assert!(error.to_string().contains("has version 02"), "{error}");
+    assert_eq!(
+        fs::metadata(folder.join(active.file_name().unwrap())).unwrap().len(),
+        length_of(50)
+    );
+    assert!(marker.exists());
 }
 
 #[test]

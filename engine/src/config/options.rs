@@ -62,7 +62,8 @@ pub(crate) struct MoreOptions {
     /// heavy load on a partition that nobody has read for ten seconds. `on` does so under any load, also for partitions that are read.
     pub(crate) direct_writes: Switch,
     /// Whether the file of a deleted segment becomes the next segment of its partition, on ext4 and XFS. `auto` does so for partitions that fill
-    /// a segment within a minute under a heavy durable load, and `on` for all. It keeps deleted records on the disk for about two more minutes.
+    /// a segment within a minute under a heavy durable load, and `on` under any load. Replicas never recycle, nor does an engine that is short of
+    /// space or has a limit on it. It keeps deleted records on the disk for about two more minutes.
     pub(crate) recycle_segments: Switch,
 }
 

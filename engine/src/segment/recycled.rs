@@ -36,14 +36,21 @@ pub(crate) fn write(disk: &dyn Disk, dir: &Path, base_offset: i64, timestamp: i6
 }
 
 /// The timestamp that all batches of a recycled segment are later than. `None` for any other segment. With a damaged marker only their offsets
-/// tell old batches from new ones.
+/// tell old batches from new ones. A marker of a later version is refused.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path, base_offset: i64) -> Result<Option<i64>> {
     let path = names::path(dir, base_offset, names::RECYCLED);
     let mut bytes = [0; BYTES];
     match disk.open(&path, OpenMode::Read).and_then(|file| file.read_up_to(&mut bytes, 0)) {
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
-        read => read.map_err(|e| Error::io("read", path, e))?,
+        read => read.map_err(|e| Error::io("read", &path, e))?,
     };
+    if let Some(version) = bytes.strip_prefix(b"LGLRCY").and_then(<[u8]>::first_chunk::<2>)
+        && version.iter().all(u8::is_ascii_digit)
+        && version > b"01"
+    {
+        let reason = format!("has version {}, and this program knows 01", version.escape_ascii());
+        return Err(Error::Format { path, reason });
+    }
     let timestamp = bytes.last_chunk().copied().map(i64::from_le_bytes);
     Ok(Some(timestamp.filter(|timestamp| encode(*timestamp) == bytes).unwrap_or(i64::MIN)))
 }
