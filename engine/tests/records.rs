@@ -150,6 +150,7 @@ fn single_records_are_found_in_memory_as_a_fetch_finds_them() {
                 let rest = right.into_iter().chain(expected.clone());
                 let in_lease = rest.take_while(|record| record.offset < lease.next_offset());
                 assert!(fetched.iter().eq(in_lease), "fetched from {offset}, {round}");
+                assert_eq!(lease.to_vec().unwrap(), lease.contents().unwrap(), "{offset}, {round}");
             }
         }
         assert_eq!(partition.record(6000).unwrap(), None);

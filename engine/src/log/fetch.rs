@@ -8,6 +8,7 @@
 use super::check::BatchRange;
 use super::lease::{Lease, LeaseRange};
 use super::offsets::OffsetSnapshot;
+use super::point_read::locate_mapped;
 use super::shared::LogShared;
 use crate::error::{Error, Result};
 use crate::format::BatchHeader;
@@ -219,13 +220,13 @@ impl LogShared {
         let file = segment.file(&self.open_files)?;
         let tail = segment.tail();
         let only_cached = effort.blocking == Blocking::Short;
-        if budget <= LARGE_BATCH_BYTES.into() && !only_cached && file.has_cheap_reads() {
-            super::point_read::touch_record(segment, &file, offset);
-        }
+        let is_small = budget <= LARGE_BATCH_BYTES.into() && !only_cached;
+        let mut located = is_small.then(|| locate_mapped(segment, &file, offset)).flatten();
         let mut headers = Headers::new(&file, tail.bytes.into()).only_cached(only_cached);
-        let Some((start, first)) = self.locate(segment, &mut headers, offset)? else {
-            return Ok(None);
-        };
+        if located.is_none() {
+            located = self.locate(segment, &mut headers, offset)?;
+        }
+        let Some((start, first)) = located else { return Ok(None) };
         let first_end = start + first.total_bytes() as u64;
         // The first batch of a fetch comes whole; later segments only if they fit.
         if first_end - start > budget && !before.is_empty() {

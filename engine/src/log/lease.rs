@@ -115,6 +115,14 @@ impl LeaseRange {
         read.map_err(|e| self.error("read", e))
     }
 
+    /// Copies a small range of a mapped segment, to memory that need not be cleared first. The caller checks the range afterwards.
+    fn copy_mapped(&self) -> Option<Vec<u8>> {
+        let (length, mut bytes) = (self.length as usize, Vec::new());
+        let is_mapped = length <= PIECE_BYTES && self.file.has_cheap_reads();
+        let mut copy = |mapped: &[u8]| bytes = mapped.to_vec();
+        (is_mapped && self.file.look(self.position.into(), length, &mut copy)).then_some(bytes)
+    }
+
     /// The segment file, for messages; it may have been renamed since.
     #[must_use]
     pub fn path(&self) -> &Path {
@@ -326,6 +334,11 @@ impl Lease {
     /// # Errors
     /// As [`Lease::copy`].
     pub fn to_vec(&self) -> Result<Vec<u8>> {
+        if let [range] = self.ranges.as_slice()
+            && let Some(bytes) = range.copy_mapped()
+        {
+            return range.check().map(|()| bytes);
+        }
         let mut bytes = vec![0; usize::try_from(self.bytes()).unwrap_or_default()];
         self.copy(0, &mut bytes)?;
         Ok(bytes)

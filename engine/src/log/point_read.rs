@@ -46,57 +46,70 @@ impl LogShared {
         if !file.has_cheap_reads() || segment.has_damage() || swaps != self.cleaned.swaps() {
             return None;
         }
-        let relative = u32::try_from(offset - segment.base_offset()).ok()?;
-        let (before, after) = segment.loaded_index()?.entries_around(relative);
-        let tail = segment.tail().bytes;
-        let ahead =
-            before.zip(after).map(|(before, after)| PositionEstimate::new(before, after, relative));
-        let from = ahead.as_ref().map(|ahead| ahead.from).or(before.map(|entry| entry.position));
-        let from = from.unwrap_or(0);
-        // The batch is that of the entry after the offset at the latest.
-        let to = after.map_or(tail, |entry| tail.min(entry.position.saturating_add(BATCH_BYTES)));
-        let length = usize::try_from(to.checked_sub(from)?).ok()?;
-        if length > SCAN_BYTES_MAX {
-            return None;
-        }
-        let mut found = None;
-        let is_whole = file.look(from.into(), length, &mut |bytes| {
-            if let Some(ahead) = &ahead {
-                ahead.touch(bytes);
+        look_at_batch(segment, &file, offset, |position, header, batch| {
+            let is_plain = header.attributes.codec() == Ok(Codec::None)
+                && !header.attributes.is_control()
+                && !(isolation == Isolation::ReadCommitted && header.attributes.is_transactional());
+            let end = position.checked_add(batch.len().try_into().ok()?)?;
+            if !is_plain || segment.unchecked(position, end).is_some() {
+                return None;
             }
-            found = find(bytes, offset).and_then(|(start, header)| {
-                let end = start + header.total_bytes();
-                let place = |at: usize| u32::try_from(at).ok()?.checked_add(from);
-                let is_plain = header.attributes.codec() == Ok(Codec::None)
-                    && !header.attributes.is_control()
-                    && !(isolation == Isolation::ReadCommitted
-                        && header.attributes.is_transactional());
-                if !is_plain || segment.unchecked(place(start)?, place(end)?).is_some() {
-                    return None;
-                }
-                let (number, record) = record_at(bytes.get(start..end)?, &header, offset)?;
-                see(&header, number, record);
-                Some(limit)
-            });
-        });
-        found.filter(|_| is_whole)
+            let (number, record) = record_at(batch, header, offset)?;
+            see(header, number, record);
+            Some(limit)
+        })
     }
 }
 
-/// Brings the lines of memory into the processor's cache that a fetch of one record will read. They then arrive side by side.
-pub(super) fn touch_record(segment: &Segment, file: &FileRef, offset: i64) -> Option<()> {
+/// Position and header of the batch with this offset, if one look at a mapped segment finds it.
+pub(super) fn locate_mapped(
+    segment: &Segment,
+    file: &FileRef,
+    offset: i64,
+) -> Option<(u64, BatchHeader)> {
+    if !file.has_cheap_reads() || segment.has_damage() {
+        return None;
+    }
+    let end_offset = segment.tail().end_offset;
+    look_at_batch(segment, file, offset, |position, header, _| {
+        let is_inside =
+            header.base_offset >= segment.base_offset() && header.last_offset() < end_offset;
+        is_inside.then_some((position.into(), *header))
+    })
+}
+
+/// Shows `see` the position, the header and the bytes of the batch with this offset. `None` if it is large, or not in memory.
+#[inline]
+fn look_at_batch<T>(
+    segment: &Segment,
+    file: &FileRef,
+    offset: i64,
+    mut see: impl FnMut(u32, &BatchHeader, &[u8]) -> Option<T>,
+) -> Option<T> {
     let relative = u32::try_from(offset - segment.base_offset()).ok()?;
     let (before, after) = segment.loaded_index()?.entries_around(relative);
-    let ahead = PositionEstimate::new(before?, after?, relative);
-    let length = segment.tail().bytes.checked_sub(ahead.from)?.min(BATCH_BYTES);
-    file.look(ahead.from.into(), length as usize, &mut |bytes| {
-        ahead.touch(bytes);
-        prefetch(
-            bytes.as_ptr().wrapping_add(ahead.start_of(ahead.before)),
-            ahead.each.min(RECORD_BYTES) as usize,
-        );
+    let tail = segment.tail().bytes;
+    let ahead =
+        before.zip(after).map(|(before, after)| PositionEstimate::new(before, after, relative));
+    let from = ahead.as_ref().map(|ahead| ahead.from).or(before.map(|entry| entry.position));
+    let from = from.unwrap_or(0);
+    // The batch is that of the entry after the offset at the latest.
+    let to = after.map_or(tail, |entry| tail.min(entry.position.saturating_add(BATCH_BYTES)));
+    let length = usize::try_from(to.checked_sub(from)?).ok()?;
+    if length > SCAN_BYTES_MAX {
+        return None;
+    }
+    let mut found = None;
+    let is_whole = file.look(from.into(), length, &mut |bytes| {
+        if let Some(ahead) = &ahead {
+            ahead.touch(bytes);
+        }
+        found = find(bytes, offset).and_then(|(start, header)| {
+            let batch = bytes.get(start..start + header.total_bytes())?;
+            see(u32::try_from(start).ok()?.checked_add(from)?, &header, batch)
+        });
     });
-    Some(())
+    found.filter(|_| is_whole)
 }
 
 impl Lease {
@@ -177,5 +190,7 @@ impl PositionEstimate {
             // A header, and the lengths in the first record behind it.
             prefetch(bytes.as_ptr().wrapping_add(self.start_of(number)), HEADER_BYTES + 8);
         }
+        let record = bytes.as_ptr().wrapping_add(self.start_of(self.before));
+        prefetch(record, self.each.min(RECORD_BYTES) as usize);
     }
 }
