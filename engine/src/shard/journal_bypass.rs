@@ -83,7 +83,7 @@ impl Load {
 pub(super) struct BypassLimit {
     /// It is that of recycled segments.
     is_recycled: bool,
-    /// Until a trial has changed it, it is one frame.
+    /// What trials have found.
     bytes: Option<u64>,
     trial: Option<Trial>,
     next_trial: Duration,
@@ -139,12 +139,17 @@ impl BypassLimit {
         match &self.trial {
             _ if is_light => false,
             Some(trial) => trial.journal_rate.is_some(),
-            None => load.waiting_bytes > self.bytes.unwrap_or(frame),
+            None => load.waiting_bytes > self.bytes(frame),
         }
     }
 
+    /// Until a trial says otherwise it is one frame, or the floor for recycled segments, which take one write where the journal needs two.
+    fn bytes(&self, frame: u64) -> u64 {
+        self.bytes.unwrap_or(if self.is_recycled { frame / RECYCLED_FLOOR_PART } else { frame })
+    }
+
     fn conclude(&mut self, sync_ratio: f64, waiting_bytes: u64, frame: u64, now: Duration) {
-        let limit = self.bytes.unwrap_or(frame);
+        let limit = self.bytes(frame);
         let syncs = waiting_bytes > limit;
         let prefers_sync = sync_ratio > if syncs { 1.0 / MARGIN } else { MARGIN };
         let confirms = prefers_sync == syncs;
@@ -224,6 +229,15 @@ mod tests {
                 client.run(waiting, times, 20);
                 assert_eq!(client.run(waiting, times, 60), expected, "{waiting} bytes, {times:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_recycled_segment_keeps_its_appends_unless_the_journal_is_faster() {
+        let mut client = Client { limit: BypassLimit::of_recycled(), now: Duration::ZERO };
+        for (times, expected) in [([500, 500], 99), ([500, 1000], 0)] {
+            client.run(64 << 10, times, 20);
+            assert_eq!(client.run(64 << 10, times, 60), expected, "{times:?}");
         }
     }
 
