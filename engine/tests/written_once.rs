@@ -7,12 +7,14 @@ mod skip;
 mod support;
 
 use loglane::inspect::{LogWalk, Step};
-use loglane::{AppendOptions, Engine, EngineOptions, FetchOptions, Offset, Partition, View};
+use loglane::{
+    AppendOptions, CompletionQueue, Engine, EngineOptions, FetchOptions, Offset, Partition, View,
+};
 use std::fs::{self, File};
 use std::io::{IoSliceMut, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use support::{batch, check_records, eventually, read_dense, small_segments};
 use tempfile::TempDir;
 
@@ -241,6 +243,26 @@ fn a_file_that_somebody_may_still_read_is_not_recycled() {
         assert_eq!(files(&rig.folder, ".recycled"), [] as [PathBuf; 0]);
         assert_eq!(check_records(&read(&rig), 0), 50);
     }
+}
+
+#[test]
+fn a_partition_that_has_its_shard_to_itself_keeps_its_appends_in_order() {
+    let Some(rig) = Rig::new(3_600_000) else { return };
+    let (queue, mut done) = (CompletionQueue::new().unwrap(), Vec::new());
+    // After some rounds the shard's thread writes them by calls that block.
+    for first in (51..851).step_by(4) {
+        for offset in first..first + 4 {
+            let batch = batch(offset, 1, 100);
+            rig.partition.submit(batch, AppendOptions::durable(), &queue, 0).unwrap();
+        }
+        while done.len() < 4 {
+            assert!(queue.wait(&mut done, Duration::from_secs(300)) > 0);
+        }
+        let offsets = done.drain(..).map(|done| done.result.unwrap().last_offset.0);
+        assert!(offsets.eq(first..first + 4));
+        assert_eq!(rig.partition.durable_offset(), Offset(first + 4));
+    }
+    assert_eq!(read_dense(&rig.partition, 0, 1 << 20), 851);
 }
 
 #[test]

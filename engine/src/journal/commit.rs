@@ -13,7 +13,7 @@
 use super::growth::{FileMaker, Growth};
 use super::{EntryRef, Journal, JournalFiles, Mark};
 use crate::error::Result;
-use crate::io::{Buffer, Done, FileRef, HealthProbe, Lane, Op};
+use crate::io::{Done, FileRef, HealthProbe, Lane, Op};
 use crate::planted::{Bug, planted};
 use std::collections::BTreeSet;
 use std::io;
@@ -172,10 +172,16 @@ impl Committer {
     }
 
     /// Starts a direct write to a segment. It changes metadata, so it is checked and comes back as a sync does.
-    pub(crate) fn write(&mut self, file: FileRef, buffer: Buffer, position: u64, token: u64) {
+    pub(crate) fn start_write(&mut self, write: Op, token: u64) {
         debug_assert!(token < 1 << SYNC_BITS, "the rest says when the write began");
-        let write = Op::WriteDurable { file, buffer, position };
         self.lane.submit(write, token | sync_round(&self.health_probe));
+        self.hand_over();
+    }
+
+    /// The same by a call that blocks, which spares the hand-over to a worker of the kernel and back.
+    pub(crate) fn run_write(&mut self, write: Op, token: u64) {
+        let token = token | sync_round(&self.health_probe);
+        self.done.push(write.run_to_end(token));
     }
 
     /// Fails if syncs may have succeeded and done nothing; see `io/fs_health.rs`.

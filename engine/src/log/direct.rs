@@ -14,7 +14,7 @@
 
 use super::{Log, Staged, Staging, WriteOutcome};
 use crate::format::HEADER_BYTES;
-use crate::io::{BLOCK_BYTES, Buffer, FileRef, OpenMode, file_bytes_max};
+use crate::io::{BLOCK_BYTES, Buffer, FileRef, Op, OpenMode, file_bytes_max};
 use crate::memory;
 use crate::planted::{Bug, planted};
 use std::io;
@@ -61,13 +61,6 @@ impl DirectEnd {
         };
         self.open.as_deref().map_or(0, of)
     }
-}
-
-/// A direct write for the lane.
-pub(crate) struct DirectOp {
-    pub(crate) file: FileRef,
-    pub(crate) buffer: Buffer,
-    pub(crate) position: u64,
 }
 
 impl Log {
@@ -126,7 +119,7 @@ impl Log {
         &mut self,
         staged: &Staged,
         staging: &mut Staging<R>,
-    ) -> Option<DirectOp> {
+    ) -> Option<Op> {
         let (bytes, end) = (staged.bytes(), u64::from(self.active.bytes));
         let is_behind_last_block = self.active.direct.open.as_ref()?.end == end;
         if bytes.is_empty() || !is_behind_last_block || !self.is_ready_for_direct_write() {
@@ -147,7 +140,7 @@ impl Log {
         let open = self.active.direct.open.as_mut()?;
         open.is_in_flight = true;
         let buffer = std::mem::take(&mut staging.bytes);
-        Some(DirectOp { file: FileRef::clone(&open.file), buffer, position })
+        Some(Op::WriteDurable { file: FileRef::clone(&open.file), buffer, position })
     }
 
     fn preallocate(&mut self, to: u64) -> io::Result<()> {

@@ -25,6 +25,9 @@ const READ_TIME_S: u32 = 10;
 /// A write waits for the callers of the last one for at most this part of the time that that one took.
 const GATHER_PART: u32 = 3;
 const GATHER_MAX: Duration = Duration::from_micros(500);
+/// A partition whose last write took less than this, and that has had the shard to itself for so many writes, writes by a call that blocks.
+const BLOCKING_MAX: Duration = Duration::from_millis(1);
+const ALONE_WRITES: u32 = 16;
 
 /// A shard's direct writes.
 pub(super) struct DirectWrites {
@@ -32,6 +35,8 @@ pub(super) struct DirectWrites {
     in_flight: Vec<DirectWrite>,
     free: Vec<Staging<AppendReply>>,
     gather: Option<Gather>,
+    /// The partition of the last write, and how many quick ones it has had in a row with nothing else between them.
+    alone: Option<(Slot, u32)>,
 }
 
 struct DirectWrite {
@@ -61,7 +66,7 @@ pub(super) enum WritePath {
 
 impl DirectWrites {
     pub(super) fn new(switch: Switch) -> DirectWrites {
-        DirectWrites { switch, in_flight: Vec::new(), free: Vec::new(), gather: None }
+        DirectWrites { switch, in_flight: Vec::new(), free: Vec::new(), gather: None, alone: None }
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -70,6 +75,15 @@ impl DirectWrites {
 
     pub(super) fn has(&self, slot: Slot) -> bool {
         self.in_flight.iter().any(|write| write.slot == slot)
+    }
+
+    /// Notes a write through the page cache, which a blocking write would have held up.
+    pub(super) fn note_other_write(&mut self) {
+        self.alone = None;
+    }
+
+    fn quick_writes_of(&self, slot: Slot) -> u32 {
+        self.alone.filter(|(alone, _)| *alone == slot).map_or(0, |(_, count)| count)
     }
 
     /// Frees the buffers that no write has.
@@ -163,9 +177,16 @@ impl Shard {
         self.writes += 1;
         match owned.log.begin_direct_write(&staged, &mut staging) {
             Some(op) => {
-                self.commit.write(op.file, op.buffer, op.position, DIRECT_TOKEN | slot as u64);
-                self.commit.hand_over();
-                let began = self.clock.monotonic();
+                let (began, token) = (self.clock.monotonic(), DIRECT_TOKEN | slot as u64);
+                // A host's thread has other work, and must not block.
+                let blocks = self.burst_polls > 0
+                    && self.direct.quick_writes_of(slot) >= ALONE_WRITES
+                    && self.direct.is_idle()
+                    && self.commit.is_idle();
+                match blocks {
+                    true => self.commit.run_write(op, token),
+                    false => self.commit.start_write(op, token),
+                }
                 let write = DirectWrite { slot, staging, staged, requests: count, began };
                 self.direct.in_flight.push(write);
             }
@@ -190,10 +211,13 @@ impl Shard {
         owned.journal_bypass.on_synced();
         self.checkpoints.count(owned);
         let queued: u64 = owned.queue.iter().map(|request| request.reply.bytes).sum();
+        let now = self.clock.monotonic();
+        let took = now.saturating_sub(began);
+        let count = self.direct.quick_writes_of(slot).saturating_add(1);
+        self.direct.alone = (took < BLOCKING_MAX).then_some((slot, count));
         // Only a shard's own thread can poll. With a frame's worth queued, the disk should not wait.
         if self.burst_polls > 0 && queued < self.commit.journal.frame_payload_max() {
-            let now = self.clock.monotonic();
-            let until = now + (now.saturating_sub(began) / GATHER_PART).min(GATHER_MAX);
+            let until = now + (took / GATHER_PART).min(GATHER_MAX);
             self.direct.gather =
                 Some(Gather { slot, requests: requests + owned.queue.len(), until });
         }

@@ -578,6 +578,7 @@ impl Shard {
         for (slot, staged) in all.drain(..) {
             let Some(owned) = self.logs.get_mut(slot).and_then(Option::as_mut) else { continue };
             self.writes += 1;
+            self.direct.note_other_write();
             let written = staged.bytes().len();
             owned.log.finish(staged, &mut self.staging, &mut self.outcomes);
             self.checkpoints.count(owned);
