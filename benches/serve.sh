@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # `loglane serve` beside Apache Kafka 4.3.1, in turns, under a client that is no bottleneck (tests/src/bin/load): idempotent producers, consumers,
-# and 300 clients that each wait for their last record; with the CPU and the memory of the broker's process.
-# usage: serve.sh [PROGRAM]       Environment: ROUNDS=3, SECONDS_EACH=5, WARM=30, PARTITIONS="1 16 100", PORT=29092
+# 300 clients that each wait for their last record, and TLS; with the CPU and the memory of the broker's process.
+# usage: serve.sh [PROGRAM]       Environment: ROUNDS=3, SECONDS_EACH=5, WARM=30, PARTITIONS="1 16 100", PORT=29092 (for TLS: 100 more)
 # Both brokers serve WARM seconds of the same load first, since Java compiles what runs often. Kafka acknowledges from memory, as it does by default;
 # Loglane when a record is on disk. KINDS="loglane kafka kafka-flushed" has Kafka with flush.messages=1 as well. The kind `tansu` is Tansu with
 # its records in memory: cargo install tansu --version 0.6.0 --locked --features dynostore. An absolute path is another build of Loglane.
@@ -18,8 +18,8 @@ done
 work=$(mktemp -d -p "${TMPDIR:-/tmp}")
 brokers=()
 trap 'kill "${brokers[@]}" 2>/dev/null || true; wait; rm -rf "$work"' EXIT
-tool() { tests/kafka/tool.sh "$@"; }
 tests/kafka/setup.sh
+tls=(ssl.keystore.type=PEM "ssl.keystore.location=$PWD/broker/tests/certificates/server.pem")
 
 # Milliseconds until the broker answers the first request: ApiVersions 0, whose response begins with its size.
 first_answer() {
@@ -38,8 +38,9 @@ first_answer() {
 
 start() { # kind, directory
     case $1 in
-        loglane) "$program" --quiet --dir "$2" serve --listen "127.0.0.1:$port" & broker=$! ;;
-        /*) "$1" --quiet --dir "$2" serve --listen "127.0.0.1:$port" & broker=$! ;;
+        loglane) start "$program" "$2" ;;
+        /*) printf '%s\n' "listeners=$listeners" "${tls[@]}" >"$2.properties"
+            "$1" --quiet --dir "$2" serve --config "$2.properties" & broker=$! ;;
         tansu) tansu broker --listener-url "tcp://$BOOTSTRAP" --advertised-listener-url "tcp://$BOOTSTRAP" >"$work/tansu.log" 2>&1 & broker=$! ;;
         kafka | kafka-flushed)
             # One process: no script between it and its signals.
@@ -54,29 +55,40 @@ cpu_s() { awk -v hz="$(getconf CLK_TCK)" '{ sub(/.*\) /, ""); print ($12 + $13) 
 figure() { printf '%s|%s|%s\n' "$kind" "$1" "$2" >>"$work/figures"; }
 gb() { awk -v a="$1" -v b="$2" -v count="$3" 'BEGIN { printf "%.2f", (b - a) / (count * 1024 / 1e9) }'; }
 
-measure() { # partitions, clients, records of a batch, requests under way
-    local topic=t$round-$1-$3 before rate p50 p99 client count
-    tool topics --create --topic "$topic" --partitions "$1" >/dev/null
+measure() { # partitions, clients, records of a batch, requests under way, and perhaps `TLS` or `followed`: consumers read while it is written
+    local topic=t$round-$1-$3${5:-} work_name="$1 partitions, batches of $3${5:+, $5}" address=$BOOTSTRAP before rate p50 p99 client count followers
+    [ "${5:-}" != TLS ] || address=$encrypted
+    "$load" create "$BOOTSTRAP" "$topic" "$1"
     before=$(cpu_s)
-    read -r rate p50 p99 client < <("$load" produce "$BOOTSTRAP" "$topic" "$1" "$2" "$3" "$4" "$time")
+    [ "${5:-}" != followed ] || exec {followers}< <("$load" follow "$address" "$topic" "$1" "$2" "$time")
+    read -r rate p50 p99 client < <("$load" produce "$address" "$topic" "$1" "$2" "$3" "$4" "$time")
     count=$((rate * time))
-    figure "produce, $1 partitions, batches of $3: records/s" "$rate"
+    figure "produce, $work_name: records/s" "$rate"
     figure "… p50, ms" "$p50"
     figure "… p99, ms" "$p99"
     figure "… CPU s/GB" "$(gb "$before" "$(cpu_s)" "$count")"
     figure "… CPU s/GB of the client" "$client"
-    before=$(cpu_s)
-    read -r rate client < <("$load" consume "$BOOTSTRAP" "$topic" "$1" "$2")
-    figure "consume, $1 partitions, batches of $3: records/s" "$rate"
-    # Consumers that share a partition each read all of it.
-    figure "… CPU s/GB " "$(gb "$before" "$(cpu_s)" $(($2 > $1 ? count * $2 / $1 : count)))"
-    tool topics --delete --topic "$topic" >/dev/null
+    if [ "${5:-}" = followed ]; then
+        read -r rate client <&"$followers"
+        exec {followers}<&-
+        figure "… records/s that the consumers got" "$rate"
+    else
+        before=$(cpu_s)
+        read -r rate client < <("$load" consume "$address" "$topic" "$1" "$2")
+        figure "consume, $work_name: records/s" "$rate"
+        # Consumers that share a partition each read all of it.
+        figure "… CPU s/GB " "$(gb "$before" "$(cpu_s)" $(($2 > $1 ? count * $2 / $1 : count)))"
+    fi
+    "$load" delete "$BOOTSTRAP" "$topic"
+    # The next load must not wait for the deletion.
+    sleep 1
 }
 
 # Has the functions above work with one of the brokers, each of which has its own port.
 choose() {
     kind=${kinds[$1]} port=$((first_port + $1)) broker=${brokers[$1]:-}
     export BOOTSTRAP=127.0.0.1:$port
+    encrypted=tls://127.0.0.1:$((port + 100)) listeners=PLAINTEXT://$BOOTSTRAP,SSL://127.0.0.1:$((port + 100))
 }
 
 for number in "${!kinds[@]}"; do
@@ -85,17 +97,22 @@ for number in "${!kinds[@]}"; do
     dir=$work/$number
     mkdir "$dir"
     if [[ $kind == kafka* ]]; then
-        properties=(log.segment.delete.delay.ms=0)
+        properties=(log.segment.delete.delay.ms=0 "listeners=$listeners,CONTROLLER://127.0.0.1:$((port + 1000))" "advertised.listeners=$listeners"
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT" "${tls[@]}")
         [ "$kind" = kafka ] || properties+=(log.flush.interval.messages=1)
         PORT=$port tests/kafka/cluster.sh format "$dir" 1 "${properties[@]}"
     fi
     start "$kind" "$dir"
     brokers+=("$broker")
     figure 'first answer, ms' "$(first_answer)"
-    tool topics --create --topic warm --partitions 4 >/dev/null
+    "$load" create "$BOOTSTRAP" warm 4
     "$load" produce "$BOOTSTRAP" warm 4 4 8 5 "$warm" >/dev/null
     "$load" consume "$BOOTSTRAP" warm 4 4 >/dev/null
-    tool topics --delete --topic warm >/dev/null
+    if [ "$kind" != tansu ]; then
+        "$load" produce "$encrypted" warm 4 4 8 5 $((warm / 2 + 1)) >/dev/null
+        "$load" follow "$encrypted" warm 4 4 $((warm / 6 + 1)) >/dev/null
+    fi
+    "$load" delete "$BOOTSTRAP" warm
 done
 
 for ((round = 1; round <= rounds; round++)); do
@@ -105,6 +122,8 @@ for ((round = 1; round <= rounds; round++)); do
         for count in "${partitions[@]}"; do measure "$count" 4 16 5; done
         # librdkafka fills batches of a megabyte when the broker is its limit.
         measure 4 4 900 5
+        measure 4 4 900 5 followed
+        [ "$kind" = tansu ] || measure 1 4 16 5 TLS
         # Each client waits for the answer to its last record.
         measure 1 300 1 1
         figure 'memory, MiB' "$(awk '/VmRSS/ { print int($2 / 1024) }' "/proc/$broker/status")"

@@ -13,7 +13,7 @@ use std::time::Duration;
 pub(crate) type Encrypted = Client<StreamOwned<ClientConnection, TcpStream>>;
 
 pub(crate) fn certificate(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/certificates").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../broker/tests/certificates").join(name)
 }
 
 /// A client that may show who it is, by a file with its certificate and key.

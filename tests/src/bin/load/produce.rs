@@ -1,6 +1,7 @@
-//! Idempotent producers. One thread serves all of them and each sends the same bytes again, so the load takes less CPU than the broker.
+//! Idempotent producers. One thread serves all of them and each sends the same records again, so the load takes less CPU than the broker.
 
 use crate::client::{self, Client};
+use crate::socket::Socket;
 use crate::{Load, VALUE};
 use bytes::{Buf as _, BytesMut};
 use loglane::format::{BatchBuilder, Codec, crc32c};
@@ -11,14 +12,14 @@ use rustix::event::Timespec;
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use std::collections::VecDeque;
 use std::io::{Cursor, ErrorKind, Read as _, Write as _};
-use std::net::TcpStream;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// The newest version in which topics have names.
 const VERSION: i16 = 12;
-/// The positions of the CRC and of the base sequence in a batch. The CRC covers all that follows it.
+/// The positions of the CRC, the two timestamps and the base sequence in a batch. The CRC covers all that follows it.
 const CRC: Range<usize> = 17..21;
+const TIMESTAMPS: [Range<usize>; 2] = [27..35, 35..43];
 const SEQUENCE: Range<usize> = 53..57;
 /// A partition number by which the field is found in an encoded request. No name of a topic has these bytes.
 const MARKER: i32 = 0x7f7e_7d7c;
@@ -37,7 +38,7 @@ pub(crate) fn run(
     let epoll = epoll::create(CreateFlags::CLOEXEC).unwrap();
     for (producer, number) in producers.iter().zip(0..) {
         let flags = EventFlags::IN | EventFlags::OUT | EventFlags::ET;
-        epoll::add(&epoll, &producer.socket, EventData::new_u64(number), flags).unwrap();
+        epoll::add(&epoll, &producer.socket.tcp, EventData::new_u64(number), flags).unwrap();
     }
     let (mut events, mut latencies) = (Vec::with_capacity(producers.len()), Vec::new());
     let end = Instant::now() + time;
@@ -60,7 +61,7 @@ pub(crate) fn run(
 }
 
 struct Producer {
-    socket: TcpStream,
+    socket: Socket,
     request: Request,
     /// How many bytes of the request the socket has taken.
     written: usize,
@@ -83,11 +84,9 @@ impl Producer {
             batch.producer(given.producer_id.0, given.producer_epoch, 0);
             given.error_code == 0 && given.producer_id.0 >= 0
         });
-        // Retention would take old records.
-        let now_ms = SystemClock::default().now_ms();
-        (0..records).for_each(|_| batch.append(now_ms, None, Some(&VALUE), &[]).unwrap());
+        (0..records).for_each(|_| batch.append(0, None, Some(&VALUE), &[]).unwrap());
         let request = Request::new(&load.topic, batch.build().unwrap());
-        client.socket.set_nonblocking(true).unwrap();
+        client.socket.tcp.set_nonblocking(true).unwrap();
         Producer {
             socket: client.socket,
             written: request.bytes.len(),
@@ -105,6 +104,8 @@ impl Producer {
             if self.written == self.request.bytes.len() {
                 let now = Instant::now();
                 if self.in_flight.len() >= in_flight_max || now >= end {
+                    // TLS may hold the end of the last request. Other errors show in the next read.
+                    let _ = self.socket.flush();
                     return;
                 }
                 let (partition, sequence) = self.partitions.pop_front().unwrap();
@@ -130,7 +131,7 @@ impl Producer {
             };
             assert!(read > 0, "the broker has closed the connection");
             self.input.extend_from_slice(&buffer[..read]);
-            if read < buffer.len() {
+            if read < buffer.len() && self.socket.has_exact_reads() {
                 break;
             }
         }
@@ -156,6 +157,7 @@ struct Request {
     bytes: Vec<u8>,
     partition: Range<usize>,
     batch: Range<usize>,
+    clock: SystemClock,
 }
 
 impl Request {
@@ -169,13 +171,17 @@ impl Request {
             let at = bytes.windows(part.len()).position(|there| there == part).unwrap();
             at..at + part.len()
         };
-        Request { partition: find(&MARKER.to_be_bytes()), batch: find(&batch), bytes }
+        let (partition, batch) = (find(&MARKER.to_be_bytes()), find(&batch));
+        Request { partition, batch, bytes, clock: SystemClock::default() }
     }
 
     fn address(&mut self, partition: i32, sequence: i32) {
         self.bytes[self.partition.clone()].copy_from_slice(&partition.to_be_bytes());
         let batch = &mut self.bytes[self.batch.clone()];
         batch[SEQUENCE].copy_from_slice(&sequence.to_be_bytes());
+        for timestamp in TIMESTAMPS {
+            batch[timestamp].copy_from_slice(&self.clock.now_ms().to_be_bytes());
+        }
         let crc = crc32c(&batch[CRC.end..]);
         batch[CRC].copy_from_slice(&crc.to_be_bytes());
     }
