@@ -101,7 +101,8 @@ impl<S: Read + Write> Client<S> {
     /// Deletes topics, which are there.
     pub(crate) fn delete_topics(&mut self, names: &[&str]) {
         let names = names.iter().map(|name| TopicName(text(name))).collect();
-        let request = DeleteTopicsRequest::default().with_topic_names(names);
+        let request =
+            DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(30_000);
         let responses = self.call(&request, 5).responses;
         assert!(responses.iter().all(|topic| topic.error_code == 0), "{responses:?}");
     }
