@@ -17,8 +17,10 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The number of writes that the bare loop has under way if the engine has several.
+/// The number of writes that the bare loop has under way if the engine has several. They share as many batches as the engine has.
 const LIMIT_IN_FLIGHT: u16 = 4;
+/// One of them gathers no more than this.
+const LIMIT_WRITE_BYTES_MAX: usize = 1 << 20;
 /// If the measurement takes this many seconds or more, the engine also runs without a pause.
 const SUSTAINED_S: f64 = 30.0;
 /// A run without a pause keeps this many bytes, and deletes older records as retention would.
@@ -96,16 +98,24 @@ impl Append {
         config.inflight_bytes_max = 512 << 20;
         config.file_delete_delay_ms = 0;
         config.partition.batch_bytes_max = u32::MAX >> 1;
+        if self.retention_bytes.is_some() {
+            // The program's commands run without retention.
+            config.retention_check_interval_ms = 1000;
+        }
         let engine = Engine::open(config)?;
         let mut figures = Figures::new();
         figures.backend = engine.backend().kind.name();
+        let in_flight = self.in_flight_max();
+        let gathered = in_flight / usize::from(LIMIT_IN_FLIGHT);
+        let gathered = gathered.min(LIMIT_WRITE_BYTES_MAX / batch.len()).max(1);
         let mut recycled = match self.class {
-            Class::Durable => {
-                Some(Recycled::new(&dir.path().join("recycled"), batch.len(), work.room)?)
-            }
+            Class::Durable => Some(Recycled::new(
+                &dir.path().join("recycled"),
+                gathered * batch.len(),
+                work.room,
+            )?),
             Class::Written => None,
         };
-        let in_flight = self.in_flight_max();
         let mut driver = Driver::new(&batch, records, self.class, in_flight)?;
         driver.builds = self.build.then(|| sample_value(self.record_bytes));
         driver.together = usize::from(self.together).min(in_flight);
@@ -148,7 +158,7 @@ impl Append {
         {
             let limit = timed(|| match &mut recycled {
                 Some(recycled) if in_flight > 1 => {
-                    recycled.write_loop_many(LIMIT_IN_FLIGHT, records, ROUND)
+                    recycled.write_loop_many(LIMIT_IN_FLIGHT, gathered as u64, records, ROUND)
                 }
                 Some(recycled) => recycled.write_loop(records, ROUND),
                 None => {

@@ -108,7 +108,9 @@ impl Session {
     fn append(&mut self, how: &Bare, time: Duration, bytes_max: u64) -> Result<Round, Failure> {
         match &mut self.recycled {
             Some((recycled, 1)) => recycled.write_loop(self.records, time),
-            Some((recycled, in_flight)) => recycled.write_loop_many(*in_flight, self.records, time),
+            Some((recycled, in_flight)) => {
+                recycled.write_loop_many(*in_flight, 1, self.records, time)
+            }
             None if how.mapped => {
                 mapped_loop(&self.path, &self.batch, self.records, time, bytes_max)
             }

@@ -158,6 +158,8 @@ impl Recycled {
             opened => opened,
         };
         let file = file.map_err(|e| failed("open for durable writes", path, &e.into()))?;
+        // Otherwise each direct write would first have to write these zeros, and allocate their blocks.
+        rustix::fs::fsync(&file).map_err(|e| failed("sync", path, &e.into()))?;
         let length = batch_bytes.next_multiple_of(ALIGNMENT);
         let buffer = vec![7; length + ALIGNMENT];
         let from = buffer.as_ptr().align_offset(ALIGNMENT);
@@ -165,10 +167,11 @@ impl Recycled {
         Ok(Recycled { file, path, bytes, buffer, from, length, payload, position: 0 })
     }
 
-    /// The same writes, `in_flight` of them at a time, through a lane of the engine's backend.
+    /// The same writes, `in_flight` of them at a time, through a lane of the engine's backend. Each has so many batches of so many records.
     pub(super) fn write_loop_many(
         &mut self,
         in_flight: u16,
+        batches: u64,
         records: u64,
         time: Duration,
     ) -> Result<Round, Failure> {
@@ -201,8 +204,8 @@ impl Recycled {
                 one.result.map_err(io("write to"))?;
                 free.extend(one.buffer);
                 round.bytes += self.payload as u64;
-                round.batches += 1;
-                round.records += records;
+                round.batches += batches;
+                round.records += batches * records;
             }
             if over && lane.pending() == 0 {
                 return Ok(round);
