@@ -162,7 +162,7 @@ fn recovery_leaves_kafka_nothing_of_the_deleted_segment() {
 
 /// A batch of one record at this offset, with the timestamp of the deleted segment's first one.
 fn early_batch(offset: i64) -> Vec<u8> {
-    [&offset.to_be_bytes(), &batch(0, 1, 1000)[8..]].concat()
+    [&offset.to_be_bytes(), batch(0, 1, 1000).split_at(8).1].concat()
 }
 
 #[test]
