@@ -12,6 +12,7 @@ use crate::sync::{Mutex, MutexGuard};
 use crate::unlink::unlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Holds deleted segments until their files can be unlinked.
@@ -24,6 +25,8 @@ pub(crate) struct FileDeleter {
     /// Deleted segments, each with the time from which its files may be unlinked.
     retired: Mutex<Vec<(Duration, RetiredSegment)>>,
     spares: Mutex<Vec<Arc<Spare>>>,
+    /// How many threads are unlinking files that they have taken off these lists.
+    unlinking: AtomicUsize,
 }
 
 impl FileDeleter {
@@ -34,8 +37,17 @@ impl FileDeleter {
         checkpointer: Arc<Checkpointer>,
         file_delete_delay: Duration,
     ) -> FileDeleter {
-        let (retired, spares) = (Mutex::default(), Mutex::default());
-        FileDeleter { disk, clock, schedule, checkpointer, file_delete_delay, retired, spares }
+        let (retired, spares, unlinking) = Default::default();
+        FileDeleter {
+            disk,
+            clock,
+            schedule,
+            checkpointer,
+            file_delete_delay,
+            retired,
+            spares,
+            unlinking,
+        }
     }
 
     fn retired(&self) -> MutexGuard<'_, Vec<(Duration, RetiredSegment)>> {
@@ -76,11 +88,19 @@ impl FileDeleter {
         if self.schedule.rest(GRACE) {
             self.unlink_due(self.clock.monotonic().saturating_add(self.file_delete_delay), false);
         }
+        // The background thread may have taken the files first.
+        while self.is_unlinking() && self.schedule.has_thread() && self.schedule.rest(POLL_INTERVAL)
+        {
+        }
     }
 
-    /// True if deleted files wait for their time.
+    /// True if deleted files wait for their time, or are being unlinked.
     pub(crate) fn has_retired(&self) -> bool {
-        !self.retired().is_empty() || !self.spares.lock().is_empty()
+        !self.retired().is_empty() || !self.spares.lock().is_empty() || self.is_unlinking()
+    }
+
+    fn is_unlinking(&self) -> bool {
+        self.unlinking.load(Ordering::SeqCst) > 0
     }
 
     /// Unlinks all that was deleted: the directory is being closed. Leases keep their descriptors.
@@ -110,6 +130,7 @@ impl FileDeleter {
 
     /// Unlinks files whose time has come and that no lease holds. Unless it `recycles`, their space is wanted, and that of all spares.
     fn unlink_due(&self, now: Duration, recycles: bool) {
+        self.unlinking.fetch_add(1, Ordering::SeqCst);
         let due: Vec<_> = self
             .retired()
             .extract_if(.., |(due, retired)| *due <= now && !retired.is_leased())
@@ -130,11 +151,15 @@ impl FileDeleter {
             let unlinked = unlink(self.disk.as_ref(), self.clock.as_ref(), &file, rest);
             warn_if_not_removed(&file, unlinked);
         }
+        self.unlinking.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
 /// How often the deleted files are checked while there are any.
 const UNLINK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How often a caller that waits for space looks whether another thread has finished unlinking.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long a deleted file stays at least: a reader that found its segment just before may not have
 /// its lease yet.
