@@ -249,7 +249,7 @@ fn a_file_that_somebody_may_still_read_is_not_recycled() {
 fn a_partition_that_has_its_shard_to_itself_keeps_its_appends_in_order() {
     let Some(rig) = Rig::new(3_600_000) else { return };
     let (queue, mut done) = (CompletionQueue::new().unwrap(), Vec::new());
-    // After some rounds the shard's thread writes them by calls that block.
+    // While the disk is quick, the shard's thread writes them by calls that block.
     for first in (51..851).step_by(4) {
         for offset in first..first + 4 {
             let batch = batch(offset, 1, 100);
