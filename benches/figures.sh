@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Measures the figures of docs/PERFORMANCE.md in one run, and prints each command before its output. It takes about 40 minutes on a quiet machine.
+# Runs the main benchmarks of docs/PERFORMANCE.md one after the other, and prints each command before its output. It needs a quiet machine.
+# It leaves out compaction, dormant partitions, XFS, Raft stores and the bindings.
 # usage: figures.sh [SECTION...]      engine, durable, paced, serve, cluster, peers; all of them by default. `peers` writes benches/results.
 set -euo pipefail
 cd "$(dirname "$0")/.."
