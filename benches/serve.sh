@@ -55,12 +55,12 @@ cpu_s() { awk -v hz="$(getconf CLK_TCK)" '{ sub(/.*\) /, ""); print ($12 + $13) 
 figure() { printf '%s|%s|%s\n' "$kind" "$1" "$2" >>"$work/figures"; }
 gb() { awk -v a="$1" -v b="$2" -v count="$3" 'BEGIN { printf "%.2f", (b - a) / (count * 1024 / 1e9) }'; }
 
-measure() { # partitions, clients, records of a batch, requests under way, and perhaps `TLS` or `followed`: consumers read while it is written
-    local topic=t$round-$1-$3${5:-} work_name="$1 partitions, batches of $3${5:+, $5}" address=$BOOTSTRAP before rate p50 p99 client count followers
+measure() { # partitions, clients, records of a batch, requests under way, and perhaps `TLS` or `tailing`: consumers read while it is written
+    local topic=t$round-$1-$3${5:-} work_name="$1 partitions, batches of $3${5:+, $5}" address=$BOOTSTRAP before rate p50 p99 client count consumers
     [ "${5:-}" != TLS ] || address=$encrypted
     "$load" create "$BOOTSTRAP" "$topic" "$1"
     before=$(cpu_s)
-    [ "${5:-}" != followed ] || exec {followers}< <("$load" follow "$address" "$topic" "$1" "$2" "$time")
+    [ "${5:-}" != tailing ] || exec {consumers}< <("$load" follow "$address" "$topic" "$1" "$2" "$time")
     read -r rate p50 p99 client < <("$load" produce "$address" "$topic" "$1" "$2" "$3" "$4" "$time")
     count=$((rate * time))
     figure "produce, $work_name: records/s" "$rate"
@@ -68,9 +68,9 @@ measure() { # partitions, clients, records of a batch, requests under way, and p
     figure "… p99, ms" "$p99"
     figure "… CPU s/GB" "$(gb "$before" "$(cpu_s)" "$count")"
     figure "… CPU s/GB of the client" "$client"
-    if [ "${5:-}" = followed ]; then
-        read -r rate client <&"$followers"
-        exec {followers}<&-
+    if [ "${5:-}" = tailing ]; then
+        read -r rate client <&"$consumers"
+        exec {consumers}<&-
         figure "… records/s that the consumers got" "$rate"
     else
         before=$(cpu_s)
@@ -122,7 +122,7 @@ for ((round = 1; round <= rounds; round++)); do
         for count in "${partitions[@]}"; do measure "$count" 4 16 5; done
         # librdkafka fills batches of a megabyte when the broker is its limit.
         measure 4 4 900 5
-        measure 4 4 900 5 followed
+        measure 4 4 900 5 tailing
         [ "$kind" = tansu ] || measure 1 4 16 5 TLS
         # Each client waits for the answer to its last record.
         measure 1 300 1 1
