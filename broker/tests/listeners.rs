@@ -127,7 +127,7 @@ fn a_broker_that_cannot_keep_somebody_out_as_asked_does_not_start() {
         ("ssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA", "TLS_AES_256_GCM_SHA384"),
         ("listener.name.sl.ssl.client.auth=required", "ssl"),
         ("config.providers=env\nsuper.users=${env:ADMINS}", "super.users"),
-        ("ssl.keystore.location=KEYSTORE", "openssl pkcs12 -nodes -in"),
+        ("ssl.keystore.location=KEYSTORE", "sound PKCS12"),
     ] {
         let keystore = dir.path().join("server.p12");
         std::fs::write(&keystore, [0x30, 0x82]).unwrap();
@@ -152,4 +152,58 @@ fn clients_are_shown_a_new_certificate_without_a_restart() {
     std::fs::copy(certificate("server.pem"), &file).unwrap();
     until("clients are shown the new certificate", is_accepted);
     server.stop().unwrap();
+}
+
+/// Lines for a keystore or a truststore of `tests/certificates`.
+fn store(kind: &str, file: &str, password: &str) -> String {
+    format!("ssl.{kind}.location={}\nssl.{kind}.password={password}\n", certificate(file).display())
+}
+
+const ASKS_FOR_CERTIFICATES: &str = "listeners=SSL://127.0.0.1:0\nssl.client.auth=required\n";
+
+#[test]
+fn the_stores_of_java_and_encrypted_keys_are_read_with_their_passwords() {
+    let dir = tempfile::tempdir().unwrap();
+    let inline =
+        std::fs::read_to_string(certificate("server-3des.pem")).unwrap().replace('\n', " ");
+    for (keys, trusted) in [
+        (store("keystore", "server.p12", "store-secret"), ("ca.p12", "store-secret")),
+        (store("keystore", "server-legacy.p12", "store-secret"), ("ca.jks", "store-secret")),
+        (store("keystore", "server.jks", "störe-secret"), ("ca.jks", "")),
+        (store("keystore", "server-aes.pem", ""), ("ca.pem", "")),
+        (
+            format!("ssl.keystore.certificate.chain={inline}\nssl.keystore.key={inline}\n"),
+            ("ca.pem", ""),
+        ),
+    ] {
+        let trusted = store("truststore", trusted.0, trusted.1);
+        let file = format!("{ASKS_FOR_CERTIFICATES}{keys}{trusted}ssl.key.password=key-secret");
+        let server = start(dir.path(), &file).unwrap();
+        let serves = |shows| is_served(&mut connect(server.address(), Some(shows)));
+        assert!(serves("client.pem") && !serves("self-signed.pem"), "{file}");
+        server.stop().unwrap();
+    }
+    // The authority in the chain of a key is not trusted.
+    let both = ["keystore", "truststore"].map(|kind| store(kind, "server.p12", "store-secret"));
+    let server = start(dir.path(), &format!("{ASKS_FOR_CERTIFICATES}{}", both.concat())).unwrap();
+    assert!(!is_served(&mut connect(server.address(), Some("client.pem"))));
+    server.stop().unwrap();
+}
+
+#[test]
+fn a_wrong_password_names_its_setting_and_is_not_shown() {
+    let dir = tempfile::tempdir().unwrap();
+    let right = store("keystore", "server.pem", "") + &store("truststore", "ca.pem", "");
+    for (lines, says) in [
+        (store("keystore", "server.p12", "mistyped"), "ssl.keystore.password"),
+        (store("keystore", "server.jks", "mistyped"), "ssl.keystore.password"),
+        (store("keystore", "server.jks", "störe-secret"), "ssl.key.password"),
+        (store("keystore", "server-aes.pem", "") + "ssl.key.password=mistyped", "ssl.key.password"),
+        (store("keystore", "ca.p12", "store-secret"), "no private key"),
+        (store("truststore", "ca.p12", "mistyped"), "ssl.truststore.password"),
+    ] {
+        let started = start(dir.path(), &format!("{ASKS_FOR_CERTIFICATES}{right}{lines}"));
+        let error = started.map(drop).unwrap_err().to_string();
+        assert!(error.contains(says) && !error.contains("mistyped"), "{lines}: {error}");
+    }
 }

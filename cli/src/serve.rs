@@ -283,9 +283,10 @@ fn wrong(what: &str) -> Failure {
 fn failure(error: Error) -> Failure {
     match error {
         Error::Engine(error) => error.into(),
-        Error::Tls(reason) => {
-            Failure::new(reason, "give PEM files with --tls-cert and --tls-key; openssl makes them")
-        }
+        Error::Tls(reason) => Failure::new(
+            reason,
+            "name the files with --tls-cert and --tls-key, or in the settings; docs/SERVE.md#certificates says which formats are read",
+        ),
         Error::Setting(why) => wrong(&why),
         Error::Cluster { why, help } => Failure::new(why, help),
         Error::Listen { .. } => Failure::new(

@@ -17,6 +17,8 @@ mod base64_text;
 mod credential;
 mod host;
 mod jaas;
+mod jks;
+mod keystore;
 mod listener;
 mod login;
 mod mapping;

@@ -69,11 +69,11 @@ pub struct SecurityOptions {
     pub mechanisms: BTreeSet<Mechanism>,
     /// Connections are encrypted.
     pub tls: bool,
-    /// The broker's certificate, and those that vouch for it, in PEM (`ssl.keystore.location`).
+    /// The broker's certificate, and those that vouch for it, in PEM, PKCS12 or JKS (`ssl.keystore.location`).
     pub tls_certificate: Option<PathBuf>,
     /// The private key of the certificate in PEM. `None`: it is in the same file.
     pub tls_key: Option<PathBuf>,
-    /// Certificates in PEM that vouch for those of clients (`ssl.truststore.location`).
+    /// Certificates in PEM, PKCS12 or JKS that vouch for those of clients (`ssl.truststore.location`).
     pub tls_client_ca: Option<PathBuf>,
     /// Whether clients show a certificate.
     pub tls_client_certificate: ClientCertificate,
@@ -96,6 +96,9 @@ pub(super) struct ByName {
     pub(super) certificate: Secret<Option<String>>,
     pub(super) key: Secret<Option<String>>,
     pub(super) client_ca: Secret<Option<String>>,
+    pub(super) keystore_password: Secret<Option<String>>,
+    pub(super) key_password: Secret<Option<String>>,
+    pub(super) truststore_password: Secret<Option<String>>,
     /// Versions of TLS (`ssl.enabled.protocols`). Empty: 1.2 and 1.3.
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
     /// Empty: all that are safe.

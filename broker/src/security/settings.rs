@@ -182,12 +182,11 @@ impl SecurityOptions {
                 put(&mut more.client_ca, text)
             }
             "ssl.truststore.location" => put(&mut self.tls_client_ca, path),
-            // What a file has shows when it is read, and a password is only needed for one that is refused then.
-            "ssl.key.password"
-            | "ssl.keystore.password"
-            | "ssl.keystore.type"
-            | "ssl.truststore.password"
-            | "ssl.truststore.type" => Ok(()),
+            "ssl.key.password" => put(&mut more.key_password, text),
+            "ssl.keystore.password" => put(&mut more.keystore_password, text),
+            "ssl.truststore.password" => put(&mut more.truststore_password, text),
+            // The content of a file shows its format.
+            "ssl.keystore.type" | "ssl.truststore.type" => Ok(()),
             "super.users" => {
                 let users = value.split(';').map(str::trim).filter(|user| !user.is_empty());
                 self.super_users = users.map(str::to_owned).collect();

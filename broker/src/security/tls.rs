@@ -3,23 +3,17 @@
 
 #![forbid(unsafe_code)]
 
+use super::keystore::Store;
 use super::options::Secret;
 use super::subject::{is_version_1, public_key};
 use super::verifier::{self, version_1};
 use super::{ClientCertificate, SecurityOptions};
 use crate::Error;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, DEFAULT_VERSIONS, RootCertStore, ServerConfig, SupportedCipherSuite};
-use std::borrow::Cow;
-use std::path::Path;
 use std::sync::Arc;
-
-/// How the files begin that Java writes, and that are no PEM.
-const JKS: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
-const DER: u8 = 0x30;
 
 /// What connections of a listener are encrypted with.
 pub(super) fn config(options: &SecurityOptions) -> Result<Arc<ServerConfig>, Error> {
@@ -35,19 +29,10 @@ pub(super) fn config(options: &SecurityOptions) -> Result<Arc<ServerConfig>, Err
     let builder = match options.tls_client_certificate {
         ClientCertificate::None => builder.with_no_client_auth(),
         asked => {
-            let trusted = Source::find(
-                options.tls_client_ca.as_deref(),
-                &more.client_ca,
-                "ssl.truststore.certificates",
-            );
-            let trusted = trusted?.ok_or_else(|| {
-                let why = "certificates of clients need one that vouches for them, in a PEM file: --tls-client-ca or \
-                           ssl.truststore.location names it";
-                Error::Tls(why.into())
-            })?;
-            let verifier = verifier::of_clients(trusted.certificates(CLIENTS)?, asked, provider);
+            let (trusted, name) = trusted(options, "clients")?;
+            let verifier = verifier::of_clients(trusted, asked, provider);
             builder.with_client_cert_verifier(verifier.map_err(|why| {
-                Error::Tls(format!("the certificates in {} cannot be used: {why}", trusted.name))
+                Error::Tls(format!("the certificates in {name} cannot be used: {why}"))
             })?)
         }
     };
@@ -70,16 +55,10 @@ pub(super) fn config_of_client(
 ) -> Result<Arc<ClientConfig>, Error> {
     let more = &options.by_name;
     let provider = provider_with(&more.cipher_suites);
-    let setting = "ssl.truststore.certificates";
-    let trusted = Source::find(options.tls_client_ca.as_deref(), &more.client_ca, setting)?;
-    let trusted = trusted.ok_or_else(|| {
-        let why = "certificates of controllers need one that vouches for them, in a PEM file: ssl.truststore.location names it";
-        Error::Tls(why.into())
-    })?;
+    let (certificates, name) = trusted(options, "other nodes")?;
     let unusable = |why: &dyn std::fmt::Display| {
-        Error::Tls(format!("the certificates in {} cannot be used: {why}", trusted.name))
+        Error::Tls(format!("the certificates in {name} cannot be used: {why}"))
     };
-    let certificates = trusted.certificates(CLIENTS)?;
     let verifier = verifier::of_nodes(certificates, checks_names, Arc::clone(&provider));
     let verifier = verifier.map_err(|why| unusable(&why))?;
     let versions = if more.versions.is_empty() { DEFAULT_VERSIONS } else { &more.versions };
@@ -128,18 +107,16 @@ pub(super) fn cipher_suites<'a>(
 /// The broker's own certificate with its key.
 fn own(options: &SecurityOptions, provider: &CryptoProvider) -> Result<CertifiedKey, Error> {
     let more = &options.by_name;
-    let setting = "ssl.keystore.certificate.chain";
-    let chain = Source::find(options.tls_certificate.as_deref(), &more.certificate, setting)?;
+    let inline = ("ssl.keystore.certificate.chain", &more.certificate);
+    let chain = Store::find(options.tls_certificate.as_deref(), inline, &more.keystore_password)?;
     let chain = chain.ok_or_else(|| {
-        let why =
-            "TLS needs a certificate in a PEM file: --tls-cert or ssl.keystore.location names it";
-        Error::Tls(why.into())
+        Error::Tls("TLS needs a certificate: --tls-cert or ssl.keystore.location names it".into())
     })?;
     // A file of its own goes before the file of the certificate.
     let of_text = if options.tls_certificate.is_some() { &Secret(None) } else { &more.key };
-    let key = Source::find(options.tls_key.as_deref(), of_text, "ssl.keystore.key")?;
-    let mut certificates = chain.certificates(OWN)?;
-    let key = key.as_ref().unwrap_or(&chain).key()?;
+    let key =
+        Store::find(options.tls_key.as_deref(), ("ssl.keystore.key", of_text), &more.key_password)?;
+    let (mut certificates, key) = chain.identity(key.as_ref(), more.key_password.0.as_deref())?;
     let unusable = |why: &dyn std::fmt::Display| {
         Error::Tls(format!("{} and its key cannot be used: {why}", chain.name))
     };
@@ -160,87 +137,18 @@ fn own(options: &SecurityOptions, provider: &CryptoProvider) -> Result<Certified
     Ok(CertifiedKey::new(certificates, key))
 }
 
-/// Whose certificates a file has: it says how to make one of what Java has.
-type Whose = [&'static str; 2];
-const OWN: Whose = ["openssl pkcs12 -nodes", "ssl.keystore.location"];
-const CLIENTS: Whose = ["openssl pkcs12 -nokeys", "ssl.truststore.location"];
-
-/// PEM with the name of its file, or of the setting that has it.
-struct Source<'a> {
-    name: Cow<'a, str>,
-    bytes: Vec<u8>,
-}
-
-impl<'a> Source<'a> {
-    fn find(
-        file: Option<&'a Path>,
-        text: &Secret<Option<String>>,
-        setting: &'a str,
-    ) -> Result<Option<Source<'a>>, Error> {
-        if let Some(file) = file {
-            let name = file.to_string_lossy();
-            return match std::fs::read(file) {
-                Ok(bytes) => Ok(Some(Source { name, bytes })),
-                Err(error) => Err(Error::Tls(format!("cannot read {name}: {error}"))),
-            };
-        }
-        let source =
-            |text: &String| Source { name: setting.into(), bytes: lines(text).into_bytes() };
-        Ok(text.0.as_ref().map(source))
-    }
-
-    fn certificates(&self, whose: Whose) -> Result<Vec<CertificateDer<'static>>, Error> {
-        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.bytes).collect();
-        let all = all.map_err(|error| self.unreadable(&error))?;
-        if !all.is_empty() {
-            return Ok(all);
-        }
-        let name = &self.name;
-        let [openssl, setting] = whose;
-        let convert = format!("{openssl} -in {name} -out {name}.pem");
-        Err(Error::Tls(if self.bytes.starts_with(&JKS) {
-            format!(
-                "{name} is a JKS file, and a PEM file is needed. Make one, and name it in {setting}: \
-                 keytool -importkeystore -srckeystore {name} -destkeystore {name}.p12 -deststoretype PKCS12; \
-                 {openssl} -in {name}.p12 -out {name}.pem"
-            )
-        } else if self.bytes.first() == Some(&DER) {
-            format!(
-                "{name} is a PKCS12 file, and a PEM file is needed. Make one, and name it in {setting}: {convert}"
-            )
-        } else {
-            format!("{name} has no certificate in PEM")
-        }))
-    }
-
-    fn key(&self) -> Result<PrivateKeyDer<'static>, Error> {
-        PrivateKeyDer::from_pem_slice(&self.bytes).map_err(|error| match error {
-            pem::Error::NoItemsFound => {
-                let name = &self.name;
-                let why = format!("{name} has no private key that needs no password");
-                let is_encrypted = self.bytes.windows(9).any(|part| part == b"ENCRYPTED");
-                Error::Tls(match is_encrypted {
-                    true => format!(
-                        "{why}. Make one, and name it: openssl pkey -in {name} -out {name}.key"
-                    ),
-                    false => why,
-                })
-            }
-            error => self.unreadable(&error),
-        })
-    }
-
-    fn unreadable(&self, error: &pem::Error) -> Error {
-        Error::Tls(format!("cannot read {}: {error}", self.name))
-    }
-}
-
-/// PEM in a setting may have spaces where files have ends of lines.
-fn lines(text: &str) -> String {
-    let parts = text.split("-----").enumerate().map(|(at, part)| match at % 2 {
-        // Between the dashes: BEGIN CERTIFICATE
-        1 => format!("-----{}-----\n", part.trim()),
-        _ => part.split_whitespace().flat_map(|line| [line, "\n"]).collect(),
-    });
-    parts.collect()
+/// The certificates that the options trust, and the name of their store. `whose` says which peers they are for.
+pub(super) fn trusted(
+    options: &SecurityOptions,
+    whose: &str,
+) -> Result<(Vec<CertificateDer<'static>>, String), Error> {
+    let more = &options.by_name;
+    let inline = ("ssl.truststore.certificates", &more.client_ca);
+    let store = Store::find(options.tls_client_ca.as_deref(), inline, &more.truststore_password)?;
+    let store = store.ok_or_else(|| {
+        Error::Tls(format!(
+            "certificates of {whose} need one that vouches for them: --tls-client-ca or ssl.truststore.location names it"
+        ))
+    })?;
+    Ok((store.trusted()?, store.name.into_owned()))
 }
