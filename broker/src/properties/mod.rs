@@ -60,16 +60,29 @@ pub struct Told {
 
 impl Properties {
     /// Takes what a file says. Names that Kafka does not have may be those of its plugins, so they are kept for
-    /// [`Told::unknown`], unless they look like a slip of the pen.
+    /// [`Told::unknown`], unless they look like a misspelling of a setting that protects records or access.
     ///
     /// # Errors
     /// [`Error::Setting`].
     pub fn read(&mut self, file: &[u8]) -> Result<(), Error> {
-        for (name, value) in text::parse(file).map_err(Error::Setting)? {
-            match names::misspelt(&name) {
-                Some(meant) => return Err(unknown(&name, Some(meant))),
-                None => drop(self.given.insert(name, value)),
+        self.extend(text::parse(file).map_err(Error::Setting)?)
+    }
+
+    fn extend(&mut self, settings: Vec<(String, String)>) -> Result<(), Error> {
+        let slips =
+            settings.iter().filter_map(|(name, _)| Some((name.clone(), names::misspelt(name)?)));
+        let slips: Vec<(String, &str)> = slips.collect();
+        self.given.extend(settings);
+        for (name, meant) in slips {
+            // A well-known chart has logs.dir beside log.dir, for the messages of its process.
+            let is_of_chart = name == "logs.dir" && listeners::dirs(&self.given).next().is_some();
+            if is_of_chart {
+                continue;
             }
+            if names::protects(meant) {
+                return Err(unknown(&name, Some(meant)));
+            }
+            tracing::warn!("{}", unknown(&name, Some(meant)));
         }
         Ok(())
     }
@@ -243,6 +256,9 @@ log.retention.check.interval.ms=300000
     fn a_slip_of_the_pen_is_an_error_and_a_plugins_setting_is_not() {
         let slip = applied("log.retention.hour=1000").unwrap_err();
         assert!(slip.contains("log.retention.hours"), "{slip}");
+        assert!(applied("logs.dir=/a").is_err(), "the records would be in a temporary directory");
+        let (_, told) = applied("logs.dir=/a\nlog.dir=/b\nnum.io.thread=8").unwrap();
+        assert_eq!(told.unknown, ["logs.dir", "num.io.thread"]);
         let (_, told) = applied("confluent.metrics.reporter.topic.replicas=1").unwrap();
         assert_eq!(told.unknown, ["confluent.metrics.reporter.topic.replicas"]);
         assert!(Properties::default().set("confluent.metrics", "1").is_err(), "nobody types that");

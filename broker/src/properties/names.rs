@@ -13,6 +13,19 @@ const PREFIXES: [&str; 2] = ["listener.name.", "config.providers."];
 /// How many letters are wrong at most in a slip of the pen.
 const SLIP_MAX: usize = 2;
 
+/// The names of settings that keep records, or say who gets in, have one of these parts.
+#[rustfmt::skip]
+const PROTECTING: &[&str] = &[
+    "allow.everyone", "authorizer", "auto.create", "cleaner", "cleanup", "config.providers", "connection", "delete", ".id", "isr",
+    "insync", "listener", "log.dir", "policy", "principal", "process.roles", "quorum", "quota.callback", "remote.log.storage",
+    "replication.factor", "retention", "sasl.", "security", "ssl.", "super.users", "timestamp", "unclean",
+];
+
+/// Whether records could be lost, or somebody could get in, if this setting were not applied.
+pub(super) fn protects(name: &str) -> bool {
+    PROTECTING.iter().any(|part| name.contains(part))
+}
+
 pub(super) fn is_known(name: &str) -> bool {
     let name = without_mechanism(name);
     all().any(|known| known == name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
