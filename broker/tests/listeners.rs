@@ -154,6 +154,38 @@ fn clients_are_shown_a_new_certificate_without_a_restart() {
     server.stop().unwrap();
 }
 
+#[test]
+fn what_tools_and_templates_put_into_the_file_does_not_stop_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = "allow.everyone.if.no.acl.found=True\nsasl.jaas.config=for.tools.Module required;\nsasl.enabled.mechanisms=GSSAPI\n";
+    start(dir.path(), &format!("{file}listeners=PLAINTEXT://127.0.0.1:0")).unwrap().stop().unwrap();
+    let sasl = format!("{file}listeners=SASL_PLAINTEXT://127.0.0.1:0\n");
+    let kerberos = "listener.name.sasl_plaintext.gssapi.sasl.jaas.config=Krb5LoginModule required;";
+    let both = format!("{sasl}sasl.enabled.mechanisms=GSSAPI,PLAIN\n");
+    for needs_kerberos in [sasl, format!("{both}{kerberos}")] {
+        let error = start(dir.path(), &needs_kerberos).map(drop).unwrap_err().to_string();
+        assert!(error.contains("GSSAPI is not served"), "{error}");
+    }
+    start(dir.path(), &both).unwrap().stop().unwrap();
+}
+
+#[test]
+fn a_listener_with_passwords_asks_for_certificates_only_by_a_setting_of_its_own() {
+    let dir = tempfile::tempdir().unwrap();
+    let stores = store("keystore", "server.pem", "") + &store("truststore", "ca.pem", "");
+    for (prefix, asks) in [("", false), ("listener.name.sasl_ssl.", true)] {
+        let file =
+            format!("{stores}listeners=SASL_SSL://127.0.0.1:0\n{prefix}ssl.client.auth=required");
+        let server = start(dir.path(), &file).unwrap();
+        let mut client = connect(server.address(), None);
+        let api_versions = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
+        let answer =
+            client.socket.write_all(&api_versions).and_then(|()| client.socket.read(&mut [0]));
+        assert_eq!(matches!(answer, Ok(1)), !asks, "{prefix}");
+        server.stop().unwrap();
+    }
+}
+
 /// Lines for a keystore or a truststore of `tests/certificates`.
 fn store(kind: &str, file: &str, password: &str) -> String {
     format!("ssl.{kind}.location={}\nssl.{kind}.password={password}\n", certificate(file).display())

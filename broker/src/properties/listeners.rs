@@ -37,6 +37,11 @@ pub(super) struct Listeners {
 }
 
 impl Listeners {
+    /// The names of the listeners of clients, in small letters.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.names.iter().map(String::as_str)
+    }
+
     /// The place of a listener. `None` for one of controllers, or that is not listened on.
     ///
     /// # Errors

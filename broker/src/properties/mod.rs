@@ -22,7 +22,7 @@ pub(crate) use text::parse;
 
 use crate::error::Error;
 use crate::security::of_one_listener;
-use crate::{Options, configs};
+use crate::{ClientCertificate, Options, configs};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -150,8 +150,29 @@ impl Properties {
                 Some(false) | None => told.without_effect.push(name.clone()),
             }
         }
+        self.limit_client_auth(&listeners, options);
         told.without_host = listeners.without_host;
         Ok(told)
+    }
+
+    /// `ssl.client.auth` holds for a listener with SASL only if it is set for that listener (Kafka: `ChannelBuilders`).
+    fn limit_client_auth(&self, listeners: &listeners::Listeners, options: &mut Options) {
+        const NAME: &str = "ssl.client.auth";
+        if options.security.tls_client_certificate == ClientCertificate::None
+            || !self.given.contains_key(NAME)
+        {
+            return;
+        }
+        for (number, listener) in listeners.names().enumerate() {
+            let own = format!("listener.name.{listener}.{NAME}");
+            let has_own = self.given.keys().any(|name| name.eq_ignore_ascii_case(&own));
+            if !has_own && listeners::protocol(&self.given, listener) == Ok((true, true)) {
+                tracing::warn!(
+                    "{NAME} does not hold for a listener with SASL_SSL, as in Kafka; {own} asks its clients for certificates"
+                );
+                options.security.set_for(number, NAME, "none");
+            }
+        }
     }
 
     /// A leader without tiered storage would report its local start as the start of the log, and the next leader would delete all before it.

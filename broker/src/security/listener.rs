@@ -4,6 +4,7 @@
 
 use super::jaas::PlainUsers;
 use super::mapping::MappingRules;
+use super::options::GSSAPI;
 use super::tls_reload::TlsFiles;
 use super::{Mechanism, Principal, SecurityOptions};
 use crate::{Error, Listener};
@@ -40,10 +41,20 @@ impl ListenerSecurity {
     /// If certificates or keys cannot be used.
     pub(crate) fn new(listener: &Listener, options: &SecurityOptions) -> Result<Self, Error> {
         let more = &options.by_name;
+        let mechanisms = options.offered(listener.tls);
+        for other in more.other_mechanisms.iter().filter(|_| listener.sasl) {
+            let why =
+                format!("sasl.enabled.mechanisms: {other} is not served on {}", listener.listen);
+            if mechanisms.is_empty() || other == GSSAPI && more.has_kerberos {
+                let instead = "leave clients that need it to a broker of Apache Kafka, or give them passwords with SCRAM";
+                return Err(Error::Setting(format!("{why}; {instead}")));
+            }
+            tracing::warn!("{why}, so nobody gets in by it");
+        }
         Ok(ListenerSecurity {
             sasl: listener.sasl,
             tls: listener.tls.then(|| TlsFiles::open(options)).transpose()?,
-            mechanisms: options.offered(listener.tls),
+            mechanisms,
             failure_delay: more.failure_delay.unwrap_or(FAILURE_DELAY),
             login_bytes_max: more.login_bytes_max.unwrap_or(LOGIN_BYTES_MAX).min(LOGIN_BYTES_MAX),
             plain_users: more.plain_users.clone(),

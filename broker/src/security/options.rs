@@ -12,6 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub(super) const GSSAPI: &str = "GSSAPI";
+pub(super) const OAUTHBEARER: &str = "OAUTHBEARER";
+
 /// How a client proves that it knows its password.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Mechanism {
@@ -105,6 +108,10 @@ pub(super) struct ByName {
     pub(super) cipher_suites: Vec<SupportedCipherSuite>,
     /// How subjects of certificates become names of users.
     pub(super) mapping: MappingRules,
+    /// The entries of `sasl.enabled.mechanisms` that have no password.
+    pub(super) other_mechanisms: BTreeSet<String>,
+    /// There is a JAAS entry for GSSAPI, which is otherwise only Kafka's default.
+    pub(super) has_kerberos: bool,
     /// Who may log in by PLAIN. `None`: the users of the directory.
     pub(super) plain_users: Option<PlainUsers>,
     /// After which time clients have to log in again: of a mechanism, or of all. Zero: never.
@@ -170,7 +177,7 @@ impl SecurityOptions {
     /// What clients may log in with.
     pub(super) fn offered(&self, is_encrypted: bool) -> Vec<Mechanism> {
         let all = Mechanism::ALL.into_iter();
-        match self.mechanisms.is_empty() {
+        match self.mechanisms.is_empty() && self.by_name.other_mechanisms.is_empty() {
             // An eavesdropper on a plaintext connection would read the password.
             true => all.filter(|m| is_encrypted || *m != Mechanism::Plain).collect(),
             false => self.mechanisms.iter().copied().collect(),

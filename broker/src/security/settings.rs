@@ -5,7 +5,7 @@
 
 use super::jaas::PlainUsers;
 use super::mapping::MappingRules;
-use super::options::Secret;
+use super::options::{GSSAPI, OAUTHBEARER, Secret};
 use super::{ClientCertificate, Mechanism, SecurityOptions};
 use rustls::version::{TLS12, TLS13};
 use std::path::PathBuf;
@@ -13,8 +13,8 @@ use std::time::Duration;
 
 /// Where a setting of one listener begins, before the listener's name.
 const OF_LISTENER: &str = "listener.name.";
-/// What names of settings may begin with: mechanisms that Kafka has and that are not served. Nobody can log in by these.
-const OTHER_MECHANISMS: [&str; 2] = ["gssapi", "oauthbearer"];
+/// Kafka's mechanisms that have no password.
+const OTHER_MECHANISMS: [&str; 2] = [GSSAPI, OAUTHBEARER];
 
 /// Settings that name a class, or a part of Java, which decides who may do something: the values that change nothing, and what does the
 /// same here.
@@ -58,9 +58,10 @@ pub(crate) fn of_one_listener(name: &str) -> Option<(&str, &str)> {
 /// The mechanism that a name begins with, such as `plain.sasl.jaas.config`, and the rest.
 fn of_mechanism(name: &str) -> (Option<Result<Mechanism, ()>>, &str) {
     let Some((first, rest)) = name.split_once('.') else { return (None, name) };
-    match Mechanism::find(&first.to_ascii_uppercase()) {
+    let first = first.to_ascii_uppercase();
+    match Mechanism::find(&first) {
         Ok(mechanism) => (Some(Ok(mechanism)), rest),
-        Err(_) if OTHER_MECHANISMS.contains(&first) => (Some(Err(())), rest),
+        Err(_) if OTHER_MECHANISMS.contains(&first.as_str()) => (Some(Err(())), rest),
         Err(_) => (None, name),
     }
 }
@@ -75,6 +76,10 @@ impl SecurityOptions {
     /// listener holds for all; [`crate::Properties`] knows the names of listeners, and sets it for that one.
     pub fn set(&mut self, key: &str, value: &str) -> Option<Result<(), String>> {
         let name = of_one_listener(key).map_or(key, |(_, name)| name);
+        if name == "gssapi.sasl.jaas.config" {
+            self.by_name.has_kerberos = true;
+            return Some(Ok(()));
+        }
         let (mechanism, name) = of_mechanism(name);
         let mechanism = match mechanism {
             Some(Err(())) => return None,
@@ -104,7 +109,7 @@ impl SecurityOptions {
         let path = Some(PathBuf::from(value)).filter(|_| !value.is_empty());
         let text = Secret(Some(value.to_owned()).filter(|_| !value.is_empty()));
         Some(match name {
-            "allow.everyone.if.no.acl.found" => match value.parse() {
+            "allow.everyone.if.no.acl.found" => match value.to_ascii_lowercase().parse() {
                 Ok(allow) => put(&mut self.allow_without_rule, allow),
                 Err(_) => Err(format!("it is true or false, not {value:?}")),
             },
@@ -117,32 +122,29 @@ impl SecurityOptions {
             "connection.failed.authentication.delay.ms" => {
                 milliseconds(value).and_then(|delay| put(&mut more.failure_delay, Some(delay)))
             }
-            "connections.max.reauth.ms" => {
-                milliseconds(value).map(|time| {
-                    more.sessions.insert(mechanism, time);
-                })
-            }
+            "connections.max.reauth.ms" => milliseconds(value).map(|time| {
+                more.sessions.insert(mechanism, time);
+            }),
             "sasl.enabled.mechanisms" => {
-                let all = list(value).map(Mechanism::find).collect::<Result<_, _>>();
+                let names = value.to_ascii_uppercase();
+                let is_other = |name: &&str| OTHER_MECHANISMS.contains(name);
+                let (others, own): (Vec<&str>, Vec<&str>) = list(&names).partition(is_other);
+                more.other_mechanisms = others.into_iter().map(str::to_owned).collect();
+                let all = own.into_iter().map(Mechanism::find).collect::<Result<_, _>>();
                 all.and_then(|all| put(&mut self.mechanisms, all))
             }
             "sasl.jaas.config" => match mechanism {
-                Some(Mechanism::Plain) => {
-                    PlainUsers::parse(value).and_then(|users| put(&mut more.plain_users, Some(users)))
-                }
-                // It has the broker's own password for others.
-                Some(_) => return None,
-                None => Err("it needs a listener and a mechanism, as in listener.name.LISTENER.plain.sasl.jaas.config; \
-                             `loglane users add NAME` makes users for all listeners"
-                    .to_owned()),
+                Some(Mechanism::Plain) => PlainUsers::parse(value)
+                    .and_then(|users| put(&mut more.plain_users, Some(users))),
+                // For SCRAM it has the broker's own password. Without a mechanism it is for tools, and Kafka's brokers ignore it too.
+                _ => return None,
             },
             "sasl.server.max.receive.size" => match value.parse() {
                 Ok(bytes) => put(&mut more.login_bytes_max, Some(bytes)),
                 Err(_) => Err(format!("it is a number of bytes, not {value:?}")),
             },
-            "ssl.cipher.suites" => {
-                super::tls::cipher_suites(list(value)).and_then(|all| put(&mut more.cipher_suites, all))
-            }
+            "ssl.cipher.suites" => super::tls::cipher_suites(list(value))
+                .and_then(|all| put(&mut more.cipher_suites, all)),
             "ssl.client.auth" => match value.to_ascii_lowercase().as_str() {
                 "none" => put(&mut self.tls_client_certificate, ClientCertificate::None),
                 "requested" => put(&mut self.tls_client_certificate, ClientCertificate::Requested),
@@ -227,7 +229,7 @@ mod tests {
         assert_eq!(set("sasl.enabled.mechanisms", "SCRAM-SHA-512, PLAIN"), Some(Ok(())));
         assert_eq!(set("listener.name.sasl_ssl.ssl.keystore.location", "a.pem"), Some(Ok(())));
         assert!(set("ssl.client.auth", "yes").unwrap().is_err());
-        assert!(set("sasl.enabled.mechanisms", "GSSAPI").unwrap().is_err());
+        assert!(set("sasl.enabled.mechanisms", "NTLM").unwrap().is_err());
         assert_eq!(set("log.dirs", "data"), None);
         // It is for connections to other brokers.
         assert_eq!(set("listener.name.x.scram-sha-512.sasl.jaas.config", "anything"), None);
