@@ -2,9 +2,10 @@
 
 #![forbid(unsafe_code)]
 
+use crate::listener::host_name;
 use crate::security::ListenerSecurity;
 use crate::{Error, Listener, Options};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::Arc;
 
 /// Clients that came in here are told to come here again.
@@ -29,8 +30,12 @@ impl Endpoint {
     ) -> Result<(L, Endpoint), Error> {
         let security = options.security.of_listener(number).map_err(Error::Setting)?;
         let security = ListenerSecurity::new(&listener, &security)?;
+        check_advertised(&listener)?;
         let (socket, address) = listen(listener.listen)?;
-        let here = || (address.ip().to_string(), address.port());
+        let here = || match address.ip().is_unspecified() {
+            true => (host_name(), address.port()),
+            false => (address.ip().to_string(), address.port()),
+        };
         let (host, port) = listener.advertised.clone().unwrap_or_else(here);
         let name = options.listener_names.get(number).cloned();
         let name = name.unwrap_or_else(|| {
@@ -42,6 +47,16 @@ impl Endpoint {
             }
         });
         Ok((socket, Endpoint { address, host, port, listener, name, security }))
+    }
+}
+
+/// Refuses an advertised address that no client can reach.
+pub(crate) fn check_advertised(listener: &Listener) -> Result<(), Error> {
+    match listener.advertised.as_ref().and_then(|(host, _)| host.parse::<IpAddr>().ok()) {
+        Some(ip) if ip.is_unspecified() => Err(Error::Setting(format!(
+            "clients cannot connect to the advertised address {ip}; name a host"
+        ))),
+        _ => Ok(()),
     }
 }
 

@@ -29,3 +29,8 @@ impl Listener {
         }
     }
 }
+
+/// The name of this machine. Clients of a listener that names no host are told it, as with Kafka.
+pub(crate) fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}

@@ -186,6 +186,24 @@ fn a_listener_with_passwords_asks_for_certificates_only_by_a_setting_of_its_own(
     }
 }
 
+#[test]
+fn an_address_that_no_client_can_reach_is_never_advertised() {
+    let dir = tempfile::tempdir().unwrap();
+    for host in ["0.0.0.0", "::"] {
+        let mut options = Options::new(dir.path());
+        options.listen.set_port(0);
+        options.advertised = Some((host.into(), 9092));
+        let error = Server::start(options).map(drop).unwrap_err().to_string();
+        assert!(error.contains("cannot connect"), "{error}");
+    }
+    let file = "listeners=PLAINTEXT://127.0.0.1:0\nadvertised.listeners=PLAINTEXT://:19092";
+    let server = start(dir.path(), file).unwrap();
+    let told = Client::new(&server).call(&MetadataRequest::default(), 12).brokers.remove(0);
+    let machine = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
+    assert_eq!((told.host.as_str(), told.port), (machine.trim(), 19092));
+    server.stop().unwrap();
+}
+
 /// Lines for a keystore or a truststore of `tests/certificates`.
 fn store(kind: &str, file: &str, password: &str) -> String {
     format!("ssl.{kind}.location={}\nssl.{kind}.password={password}\n", certificate(file).display())

@@ -13,7 +13,7 @@ use clap::Args;
 use loglane_broker::{Error, Listener, Options, Properties, Server};
 use sd_notify::NotifyState;
 use std::io::Write;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -120,7 +120,6 @@ impl Serve {
     pub(crate) fn run(self, global: &Global, out: &mut Output) -> Result<Exit, Failure> {
         end_on_panic();
         let mut options = self.options(global)?;
-        check(&options, self.insecure)?;
         stop::listen()?;
         let for_tests = directory_for_tests(&mut options)?;
         options.gives_up = Some(stop::flag());
@@ -188,17 +187,18 @@ impl Serve {
             listener.sasl |= self.secured.sasl();
             listener.tls |= self.secured.tls();
         }
-        if !self.insecure {
-            stay_here(&mut options, &told.without_host);
-        }
         if let Some(Advertised::Address(host, port)) = &self.advertise {
             options.advertised = Some((host.clone(), *port));
+        }
+        if !self.insecure {
+            stay_here(&mut options, &told.without_host);
         }
         options.monitor = self.monitor;
         options.applies_defaults = self.apply_defaults;
         if let Some(dir) = &global.dir {
             options.dir.clone_from(dir);
         }
+        check(&options, &told.without_host, self.insecure)?;
         Ok(options)
     }
 }
@@ -217,9 +217,17 @@ fn directory_for_tests(options: &mut Options) -> Result<Option<TempDir>, Failure
     Ok(Some(made))
 }
 
-/// Binds listeners without a host to this machine only, if their clients need not log in.
+/// Binds listeners without a host to this machine only, if their clients need not log in. A member of a cluster that advertises another
+/// address would lead partitions where nobody reaches it, so its listener is left for [`check`] to refuse.
 fn stay_here(options: &mut Options, without_host: &[SocketAddr]) {
+    let is_reached_here = |(host, port): &(String, u16)| {
+        let mut found = (host.as_str(), *port).to_socket_addrs().into_iter().flatten();
+        found.any(|address| address.ip() == Ipv4Addr::LOCALHOST)
+    };
+    let is_member = options.joins_cluster();
     let open = options.open_listeners().into_iter();
+    let open = open
+        .filter(|listener| !is_member || listener.advertised.as_ref().is_none_or(is_reached_here));
     let open = open.filter(|listener| without_host.contains(&listener.listen));
     let open: Vec<SocketAddr> = open.map(|listener| listener.listen).collect();
     let further = options.more_listeners.iter_mut().map(|listener| &mut listener.listen);
@@ -236,7 +244,7 @@ fn stay_here(options: &mut Options, without_host: &[SocketAddr]) {
 
 /// Refuses an address that other machines can reach if clients need not log in there: anybody could read and delete all
 /// records.
-fn check(options: &Options, is_insecure: bool) -> Result<(), Failure> {
+fn check(options: &Options, without_host: &[SocketAddr], is_insecure: bool) -> Result<(), Failure> {
     let is_far = |listener: &Listener| !listener.listen.ip().is_loopback() && !is_insecure;
     if let Some(listener) = options.open_listeners().into_iter().find(is_far) {
         return Err(Failure::usage(
@@ -249,7 +257,10 @@ fn check(options: &Options, is_insecure: bool) -> Result<(), Failure> {
     }
     for listener in options.listeners() {
         let ip = listener.listen.ip();
-        if ip.is_unspecified() && listener.advertised.is_none() {
+        if ip.is_unspecified()
+            && listener.advertised.is_none()
+            && !without_host.contains(&listener.listen)
+        {
             return Err(Failure::usage(
                 format!("clients cannot connect to {ip}"),
                 "name the host that they reach with --advertise HOST:PORT, or in advertised.listeners",

@@ -39,7 +39,8 @@ pub struct Options {
     pub metadata_dir: Option<PathBuf>,
     /// The address at which it listens (`listeners`). Default 127.0.0.1:9092. Port 0 takes any free port.
     pub listen: SocketAddr,
-    /// The host and port that the broker gives to its clients (`advertised.listeners`). Default: where it listens.
+    /// The host and port that the broker gives to its clients (`advertised.listeners`). Default: where it listens, with the name of the
+    /// machine in place of 0.0.0.0.
     pub advertised: Option<(String, u16)>,
     /// Further addresses, for clients that reach the broker another way (the others of `listeners`). `security` holds for them too,
     /// except for `sasl` and `tls`.
@@ -144,6 +145,12 @@ impl Options {
     /// Whether a leader sends consumers to a follower in their rack (KIP-392).
     pub(crate) fn selects_by_rack(&self) -> bool {
         self.membership.as_ref().is_some_and(|member| member.selects_by_rack)
+    }
+
+    /// True if the broker is a member of an Apache Kafka cluster, and not a cluster of its own.
+    #[must_use]
+    pub fn joins_cluster(&self) -> bool {
+        self.membership.is_some()
     }
 
     /// Defaults for a directory.

@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::Given;
+use crate::listener::host_name;
 use crate::{Listener, Options};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -99,13 +100,16 @@ pub(super) fn apply(given: &Given, options: &mut Options) -> Result<Listeners, S
         // Clients of a listener are told its own address. If there is one listener, it need not have the same name there.
         let same = advertised.iter().find(|told| told.name.eq_ignore_ascii_case(entry.name));
         let told = same.or(advertised.first().filter(|_| entries.len() == 1));
-        let told = told.filter(|told| !told.host.is_empty());
+        let told = told.filter(|told| !told.host.is_empty() || told.port != entry.port);
         let (sasl, tls) = protocol(given, entry.name).map_err(|why| format!("listeners: {why}"))?;
         let listen = entry.address()?;
         if entry.host.is_empty() {
             without_host.push(listen);
         }
-        let advertised = told.map(|told| (told.host.to_owned(), told.port));
+        let advertised = told.map(|told| match told.host {
+            "" => (host_name(), told.port),
+            host => (host.to_owned(), told.port),
+        });
         all.push(Listener { listen, advertised, sasl, tls });
     }
     let mut all = all.into_iter();
