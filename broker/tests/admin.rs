@@ -334,3 +334,18 @@ fn a_client_that_asks_is_told_what_it_may_do() {
     let asked = asked.with_include_cluster_authorized_operations(true);
     assert_eq!(told(&asked, 8), (cluster, topic));
 }
+
+#[test]
+fn a_topic_that_collides_with_another_is_not_made_for_a_client_that_asks_for_it() {
+    use loglane_protocol::messages::{MetadataRequest, metadata_request::MetadataRequestTopic};
+    let dir = tempfile::tempdir().unwrap();
+    let server = client::start(dir.path());
+    let mut client = Client::new(&server);
+    let codes = ["a.b", "a_b", "a.b"].map(|name| {
+        let topic = MetadataRequestTopic::default().with_name(Some(text(name).into()));
+        let request = MetadataRequest::default().with_topics(Some(vec![topic]));
+        client.call(&request.with_allow_auto_topic_creation(true), 12).topics[0].error_code
+    });
+    assert_eq!(codes, [0, 17, 0]);
+    server.stop().unwrap();
+}

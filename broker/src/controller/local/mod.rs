@@ -112,6 +112,11 @@ impl LocalController {
         if exists() {
             return Ok(());
         }
+        if !internal::is_internal(name)
+            && self.store.colliding(name).is_some_and(|other| other != name)
+        {
+            return Err(Code::InvalidTopicException);
+        }
         let count = internal::partitions_of(name, &self.options);
         match internal::settings(name)
             .and_then(|settings| self.store.create(name, count, &settings))
