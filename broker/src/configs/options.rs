@@ -113,6 +113,8 @@ pub struct Options {
     pub applies_defaults: bool,
     /// The settings are those of a node of Kafka that is a broker and a controller.
     pub(crate) replaces_controller: bool,
+    /// The directories of `log.dirs` behind the first one, which a single broker does not use.
+    pub(crate) unused_dirs: Vec<PathBuf>,
     /// The numbers and truth values that the settings state, by Kafka's names, whether they do something here or not.
     pub(crate) stated: Values,
     /// The largest number of members of a group of the consumer protocol (`group.consumer.max.size`).
@@ -191,6 +193,7 @@ impl Options {
             gives_up: None,
             applies_defaults: false,
             replaces_controller: false,
+            unused_dirs: Vec::new(),
             stated: Values::new(),
             group_consumer_members_max: usize::MAX,
             listener_names: Vec::new(),

@@ -54,6 +54,7 @@ impl Takeover {
         let is_new = Store::<Taken>::open(&**dir, FILE)?.cached().files != files;
         let cluster =
             (is_new || !remembered.exists()).then(|| Cluster::read(metadata_dir)).transpose()?;
+        refuse_partitions_elsewhere(options)?;
         let id = node_id(options)?;
         let is_stated =
             ["node.id", "broker.id"].iter().any(|name| options.stated.contains_key(*name));
@@ -193,15 +194,46 @@ fn refuse_what_is_not_served(options: &Options, id: i32, cluster: &Cluster) -> R
     Ok(())
 }
 
-/// Without Kafka's metadata nobody knows which topics have records elsewhere.
-fn refuse_unknown_tiers(dir: &Path) -> Result<(), Error> {
-    let names: io::Result<Vec<String>> = match std::fs::read_dir(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+/// The names in a directory, which may be missing.
+fn names_in(dir: &Path) -> io::Result<Vec<String>> {
+    let names = match std::fs::read_dir(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.and_then(|entries| {
             entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
         }),
     };
-    let names = names.map_err(|error| file::error_at(dir, &error))?;
+    names.map_err(|error| file::error_at(dir, &error))
+}
+
+/// A single broker keeps all partitions in its first directory. It would serve one that is in another directory as empty.
+fn refuse_partitions_elsewhere(options: &Options) -> Result<(), Error> {
+    let is_partition = |name: &String| {
+        let number = name.rsplit_once('-').map(|(_, number)| number.parse::<u32>());
+        number.is_some_and(|number| number.is_ok()) && !name.starts_with("__cluster_metadata-")
+    };
+    let first = options.dir.display();
+    for dir in options.unused_dirs.iter().filter(|dir| **dir != options.dir) {
+        if let Some(partition) = names_in(dir)?.into_iter().find(is_partition) {
+            return Err(Error::cluster(
+                format!(
+                    "log.dirs: {} has the partition {partition}, and a single broker uses only {first}",
+                    dir.display()
+                ),
+                "let Apache Kafka move the partitions there with kafka-reassign-partitions.sh, or start Loglane with process.roles=broker \
+                 beside a controller",
+            ));
+        }
+        tracing::warn!(
+            "log.dirs: a single broker keeps all partitions in {first}, and none in {}",
+            dir.display()
+        );
+    }
+    Ok(())
+}
+
+/// Without Kafka's metadata nobody knows which topics have records elsewhere.
+fn refuse_unknown_tiers(dir: &Path) -> Result<(), Error> {
+    let names = names_in(dir)?;
     let has = |start: &str| names.iter().any(|name| name.starts_with(start));
     // What Loglane has served so far stays served.
     if has(OF_TIERED_STORAGE) && !has("loglane-settings") && !has(FILE) {
@@ -306,6 +338,17 @@ mod tests {
         for text in ["node.id=7x\n", "node.id=7\ncluster.id=\\u12\n"] {
             assert!(id_in(text).unwrap_err().contains("meta.properties"), "{text}");
         }
+    }
+
+    #[test]
+    fn further_directories_of_a_single_broker_must_have_no_partitions() {
+        let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let mut options = Options::new(first.path());
+        options.unused_dirs = vec![second.path().to_owned(), second.path().join("missing")];
+        std::fs::create_dir(second.path().join("__cluster_metadata-0")).unwrap();
+        assert!(Takeover::read(&options).is_ok());
+        std::fs::create_dir(second.path().join("orders-3")).unwrap();
+        assert!(Takeover::read(&options).map(drop).unwrap_err().to_string().contains("orders-3"));
     }
 
     #[test]

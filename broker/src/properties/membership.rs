@@ -50,8 +50,8 @@ pub(super) fn apply(given: &Given, options: &mut Options) -> Result<bool, String
     let role = roles::of(given)?;
     options.replaces_controller = role == Role::OwnController;
     if role != Role::Member {
-        let why = "log.dirs: a broker has one directory, unless it joins a cluster with process.roles=broker";
-        return if more_dirs.is_empty() { Ok(false) } else { Err(why.to_owned()) };
+        options.unused_dirs = more_dirs;
+        return Ok(false);
     }
     let mut membership = Membership { controllers: controllers(given)?, ..Membership::default() };
     let name = listener_of(given);
@@ -215,7 +215,6 @@ mod tests {
             (&[servers, ("controller.listener.names", "SASL_SSL")], "sasl.mechanism"),
             (&[servers, ("security.inter.broker.protocol", "SASL_SSL")], "inter.broker"),
             (&[servers, ("cordoned.log.dirs", "/other")], "/other"),
-            (&[("process.roles", ""), ("log.dirs", "/a,/b")], "one directory"),
         ] {
             let given = [&[("process.roles", "broker")], given].concat();
             let why = applied(&given).unwrap_err();
