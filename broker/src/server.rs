@@ -53,7 +53,8 @@ impl Server {
     /// # Errors
     /// [`Error::Listen`]; [`Error::Engine`] if the directory cannot be opened; [`Error::Io`].
     pub fn start(options: Options) -> Result<Server, Error> {
-        Server::start_on(&System, options)
+        let provided = options.provided.clone();
+        Server::start_on(&System, options).map_err(|error| provided.hidden(error))
     }
 
     pub(crate) fn start_on<H: Host>(host: &H, mut options: Options) -> Result<Server, Error> {

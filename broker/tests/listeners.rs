@@ -11,6 +11,8 @@
 )]
 
 mod client;
+#[path = "client/settings.rs"]
+mod settings;
 mod tls;
 
 use client::{Client, text, until};
@@ -255,5 +257,25 @@ fn a_wrong_password_names_its_setting_and_is_not_shown() {
         let started = start(dir.path(), &format!("{ASKS_FOR_CERTIFICATES}{right}{lines}"));
         let error = started.map(drop).unwrap_err().to_string();
         assert!(error.contains(says) && !error.contains("mistyped"), "{lines}: {error}");
+    }
+}
+
+#[test]
+fn values_of_config_providers_hold_and_reach_neither_a_message_nor_a_tool() {
+    let dir = tempfile::tempdir().unwrap();
+    let secrets = dir.path().join("secrets");
+    std::fs::write(&secrets, "word=store-secret\ncount=7\n").unwrap();
+    let from = |key| format!("${{file:{}:{key}}}", secrets.display());
+    let file = "config.providers=file\nconfig.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider\n\
+                listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0\n";
+    let file = file.to_owned() + &store("keystore", "server.p12", &from("word"));
+    let data = dir.path().join("data");
+    let server = start(&data, &format!("{file}num.partitions={}", from("count"))).unwrap();
+    let told = Client::new(&server).setting(settings::BROKER, "1", "num.partitions");
+    assert_eq!((told.value, told.is_sensitive), (None, true));
+    server.stop().unwrap();
+    for name in ["num.partitions", "super.users", "ssl.keystore.location", "listeners"] {
+        let error = start(&data, &format!("{file}{name}={}", from("word"))).map(drop).unwrap_err();
+        assert!(!error.to_string().contains("store-secret"), "{error}");
     }
 }

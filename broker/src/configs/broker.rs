@@ -393,6 +393,9 @@ pub(crate) fn of_broker(options: &Options, listening: String, advertised: String
         documentation: key.documentation,
         ..setting(name, key.kind.id(), value, source)
     }));
+    for setting in all.iter_mut().filter(|setting| options.provided.has(setting.name)) {
+        (setting.value, setting.synonyms) = (None, Vec::new());
+    }
     all.sort_by_key(|setting| setting.name);
     all
 }

@@ -14,6 +14,7 @@
 //! | `group_limits.rs` | the broker's limits for the settings of groups |
 //! | `group.rs` | settings of consumer groups |
 //! | `options.rs` | what the broker was started with |
+//! | `provided.rs` | the values of config providers, which nobody is shown |
 //! | `broker.rs` | the same by Kafka's names |
 //! | `group_rules.rs` | what settings say of groups |
 //! | `membership.rs` | what settings say of an Apache Kafka cluster |
@@ -33,6 +34,7 @@ pub(crate) mod kafka;
 mod kept;
 mod membership;
 mod options;
+mod provided;
 pub(crate) mod resource;
 mod served;
 mod share;
@@ -53,6 +55,7 @@ pub(crate) use membership::Membership;
 #[cfg(test)]
 pub(crate) use options::ConnectionLimits;
 pub use options::Options;
+pub(crate) use provided::Provided;
 pub(crate) use served::{
     Checked, PAUSED_BY, bring_in_line, expect_settings, give_defaults, resume,
 };

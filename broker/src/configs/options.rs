@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use super::share::ShareRules;
-use super::{Assignor, Defaults, Membership, MigrationPolicy, StreamsRules, Values};
+use super::{Assignor, Defaults, Membership, MigrationPolicy, Provided, StreamsRules, Values};
 use crate::{Listener, SecurityOptions};
 use loglane::io::Clock;
 use loglane::{EngineOptions, PartitionConfig};
@@ -115,6 +115,8 @@ pub struct Options {
     pub(crate) replaces_controller: bool,
     /// The directories of `log.dirs` behind the first one, which a single broker does not use.
     pub(crate) unused_dirs: Vec<PathBuf>,
+    /// What config providers have filled in.
+    pub(crate) provided: Provided,
     /// The numbers and truth values that the settings state, by Kafka's names, whether they do something here or not.
     pub(crate) stated: Values,
     /// The largest number of members of a group of the consumer protocol (`group.consumer.max.size`).
@@ -194,6 +196,7 @@ impl Options {
             applies_defaults: false,
             replaces_controller: false,
             unused_dirs: Vec::new(),
+            provided: Provided::default(),
             stated: Values::new(),
             group_consumer_members_max: usize::MAX,
             listener_names: Vec::new(),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `text.rs` | the syntax of the file |
 //! | `names.rs` | all names that Kafka has, and the nearest one to a name that it has not |
+//! | `providers.rs` | values from variables, files and directories |
 //! | `listeners.rs` | where the broker listens, and where clients connect to |
 //! | `roles.rs` | whether the broker can play the part that the settings give this node |
 //! | `membership.rs` | the Apache Kafka cluster that the broker joins |
@@ -15,6 +16,7 @@
 mod listeners;
 mod membership;
 mod names;
+mod providers;
 mod roles;
 mod text;
 
@@ -115,13 +117,22 @@ impl Properties {
     /// # Errors
     /// [`Error::Setting`] for a value that does not fit.
     pub fn apply(&self, options: &mut Options) -> Result<Told, Error> {
-        self.check_providers()?;
+        let resolved = providers::resolve(&self.given, |name| std::env::var(name).ok());
+        let (given, provided) = resolved.map_err(Error::Setting)?;
+        options.provided = provided;
+        let told = Properties { given }.apply_resolved(options);
+        told.map_err(|error| options.provided.hidden(error))
+    }
+
+    fn apply_resolved(&self, options: &mut Options) -> Result<Told, Error> {
         self.check_tiers()?;
         let mut told = Told::default();
         let listeners = listeners::apply(&self.given, options).map_err(Error::Setting)?;
         let is_member = membership::apply(&self.given, options).map_err(Error::Setting)?;
         let is_done = |name: &str| {
-            listeners::NAMES.contains(&name) || (is_member && membership::reads(&self.given, name))
+            listeners::NAMES.contains(&name)
+                || providers::reads(name)
+                || (is_member && membership::reads(&self.given, name))
         };
         for (name, value) in &self.given {
             if configs::kafka::find(name).is_some_and(|known| known.is_plain()) {
@@ -142,7 +153,7 @@ impl Properties {
             };
             let set = set.map(|set| set.map(|()| true));
             let set = set.or_else(|| configs::set(options, name, value));
-            match set.transpose().map_err(Error::Setting)? {
+            match set.transpose().map_err(|why| options.provided.refusal(name, why))? {
                 Some(true) => {}
                 // Whoever leads partitions of a cluster keeps to it.
                 Some(false) if is_member && name == "min.insync.replicas" => {}
@@ -190,21 +201,6 @@ impl Properties {
             ))),
             _ => Ok(()),
         }
-    }
-
-    /// A value that another program is to fill in must not be taken as it is: it may say who is let in.
-    fn check_providers(&self) -> Result<(), Error> {
-        let providers = self.given.get("config.providers").map_or("", String::as_str);
-        for provider in providers.split(',').map(str::trim).filter(|name| !name.is_empty()) {
-            let begins = format!("${{{provider}:");
-            if let Some((name, _)) = self.given.iter().find(|(_, value)| value.contains(&begins)) {
-                let why = format!(
-                    "{name} asks config.providers for its value, which is not served: write the value itself"
-                );
-                return Err(Error::Setting(why));
-            }
-        }
-        Ok(())
     }
 }
 
