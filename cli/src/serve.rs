@@ -160,6 +160,7 @@ impl Serve {
             let read = properties.read(&file);
             read.map_err(|error| wrong(&format!("{}: {error}", path.display())))?;
         }
+        properties.java_options(&std::env::var("KAFKA_OPTS").unwrap_or_default());
         for (name, value) in &self.set {
             properties.set(name, value).map_err(|error| wrong(&format!("--set: {error}")))?;
         }

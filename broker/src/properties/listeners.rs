@@ -151,6 +151,15 @@ fn of_clients<'a>(given: &'a Given, setting: &str) -> Result<Vec<Entry<'a>>, Str
     Ok(found)
 }
 
+/// The listeners that have SASL, also those of controllers, in small letters.
+pub(super) fn with_sasl(given: &Given) -> Vec<String> {
+    let of = |name| list(given.get(name).map_or("", String::as_str));
+    let names = of("listeners").filter_map(|entry| Some(Entry::parse(entry)?.name));
+    let names = names.chain(of("controller.listener.names"));
+    let names = names.filter(|name| protocol(given, name).is_ok_and(|(sasl, _)| sasl));
+    names.map(str::to_ascii_lowercase).collect()
+}
+
 /// The entries of a list with commas.
 pub(super) fn list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty())

@@ -23,10 +23,11 @@ mod text;
 pub(crate) use text::parse;
 
 use crate::error::Error;
-use crate::security::of_one_listener;
+use crate::security::{jaas_file, of_one_listener};
 use crate::{ClientCertificate, Options, configs};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 /// Settings by their names.
 type Given = BTreeMap<String, String>;
@@ -46,6 +47,7 @@ type Given = BTreeMap<String, String>;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Properties {
     given: Given,
+    jaas_file: Option<PathBuf>,
 }
 
 /// What whoever starts the broker should know of their settings.
@@ -112,6 +114,18 @@ impl Properties {
         self.set("advertised.listeners", "")
     }
 
+    /// Takes options of Java, as `KAFKA_OPTS` has them. The file of `-Djava.security.auth.login.config` holds for each listener and mechanism
+    /// without a `sasl.jaas.config`. No other option means anything here.
+    pub fn java_options(&mut self, options: &str) {
+        let mut paths = options.split_whitespace().filter_map(|option| {
+            option.trim_matches(['"', '\'']).strip_prefix("-Djava.security.auth.login.config=")
+        });
+        self.jaas_file = paths.next_back().map(|path| {
+            let path = path.trim_matches(['=', '"', '\'']);
+            path.strip_prefix("file:").unwrap_or(path).into()
+        });
+    }
+
     /// Puts them into options, where they replace what is there.
     ///
     /// # Errors
@@ -120,8 +134,31 @@ impl Properties {
         let resolved = providers::resolve(&self.given, |name| std::env::var(name).ok());
         let (given, provided) = resolved.map_err(Error::Setting)?;
         options.provided = provided;
-        let told = Properties { given }.apply_resolved(options);
-        told.map_err(|error| options.provided.hidden(error))
+        let mut resolved = Properties { given, jaas_file: self.jaas_file.clone() };
+        resolved.add_jaas_file().map_err(Error::Setting)?;
+        let mut told =
+            resolved.apply_resolved(options).map_err(|error| options.provided.hidden(error))?;
+        told.without_effect.retain(|name| self.given.contains_key(name));
+        Ok(told)
+    }
+
+    /// Adds the settings that the JAAS file stands for.
+    fn add_jaas_file(&mut self) -> Result<(), String> {
+        let Some(path) = &self.jaas_file else { return Ok(()) };
+        for listener in listeners::with_sasl(&self.given) {
+            let text = std::fs::read(path).map_err(|error| error.to_string());
+            let configs = text
+                .and_then(|text| jaas_file::configs_of_listener(&text::decoded(&text), &listener));
+            let configs =
+                configs.map_err(|why| format!("the JAAS file {}: {why}", path.display()))?;
+            for (mechanism, config) in configs {
+                let name = format!("listener.name.{listener}.{mechanism}.sasl.jaas.config");
+                if !self.given.keys().any(|given| given.eq_ignore_ascii_case(&name)) {
+                    self.given.insert(name, config);
+                }
+            }
+        }
+        Ok(())
     }
 
     fn apply_resolved(&self, options: &mut Options) -> Result<Told, Error> {

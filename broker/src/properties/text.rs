@@ -29,7 +29,7 @@ pub(crate) fn parse(file: &[u8]) -> Result<Vec<(String, String)>, String> {
     Ok(found)
 }
 
-fn decoded(file: &[u8]) -> Cow<'_, str> {
+pub(super) fn decoded(file: &[u8]) -> Cow<'_, str> {
     let file = file.strip_prefix(b"\xef\xbb\xbf").unwrap_or(file);
     match std::str::from_utf8(file) {
         Ok(text) => text.into(),

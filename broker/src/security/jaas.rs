@@ -13,9 +13,12 @@ use std::str::Chars;
 use subtle::ConstantTimeEq;
 
 /// The class that has the users. What follows are its options.
-const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+pub(super) const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 /// The class that has the broker's own password for SCRAM.
-const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
+pub(super) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
+/// The class whose options say how the issuer of tokens is reached.
+pub(super) const OAUTH: &str =
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
 /// Passwords by the names of users.
@@ -52,36 +55,88 @@ pub(super) fn login(text: &str) -> Result<(String, String), String> {
     Ok((take("username")?, take("password")?))
 }
 
-/// The options of a login module. The last of two with one name holds.
-fn options(text: &str, modules: &[&str]) -> Result<BTreeMap<String, String>, String> {
+/// The options of the only login module of a setting, which has to be one of these.
+pub(super) fn options(text: &str, classes: &[&str]) -> Result<BTreeMap<String, String>, String> {
     let mut tokens = Tokens(text.chars().peekable());
-    let module = tokens.word().ok_or("it names no login module")?;
-    if !modules.contains(&module.as_str()) {
-        let served = modules.join(" or ");
-        return Err(format!("the login module {module} is not served: {served} is"));
+    let class = tokens.word().ok_or("it names no login module")?;
+    if !classes.contains(&class.as_str()) {
+        let served = classes.join(" or ");
+        return Err(format!("the login module {class} is not served: {served} is"));
     }
-    let flag = tokens.word().unwrap_or_default().to_ascii_lowercase();
-    if !FLAGS.contains(&flag.as_str()) {
-        return Err(format!("`required` has to follow {module}"));
-    }
-    let mut options = BTreeMap::new();
-    loop {
-        let option = match tokens.next() {
-            Some(Token::Sign(';')) => break,
-            Some(Token::Word(option)) => option,
-            _ => return Err("a semicolon has to end it".to_owned()),
-        };
-        let (sign, value) = (tokens.next(), tokens.word());
-        let value = value.filter(|_| matches!(sign, Some(Token::Sign('='))));
-        let value = value.ok_or_else(|| {
-            format!("{option} has no value, or one that needs quotation marks: {option}=\"…\"")
-        })?;
-        options.insert(option, value);
-    }
+    let module = Module::parse(class, &mut tokens)?;
     match tokens.next() {
-        None => Ok(options),
+        None => Ok(module.options),
         Some(_) => Err("only one login module is served".to_owned()),
     }
+}
+
+/// A login module.
+pub(super) struct Module {
+    pub(super) class: String,
+    /// The last of two with one name holds.
+    pub(super) options: BTreeMap<String, String>,
+}
+
+impl Module {
+    /// Reads what follows the name of its class.
+    fn parse(class: String, tokens: &mut Tokens<'_>) -> Result<Module, String> {
+        let flag = tokens.word().unwrap_or_default().to_ascii_lowercase();
+        if !FLAGS.contains(&flag.as_str()) {
+            return Err(format!("`required` has to follow {class}"));
+        }
+        let mut options = BTreeMap::new();
+        loop {
+            let option = match tokens.next() {
+                Some(Token::Sign(';')) => return Ok(Module { class, options }),
+                Some(Token::Word(option)) => option,
+                _ => return Err("a semicolon has to end it".to_owned()),
+            };
+            let (sign, value) = (tokens.next(), tokens.word());
+            let value = value.filter(|_| matches!(sign, Some(Token::Sign('='))));
+            let value = value.ok_or_else(|| {
+                format!("{option} has no value, or one that needs quotation marks: {option}=\"…\"")
+            })?;
+            options.insert(option, value);
+        }
+    }
+
+    /// As `sasl.jaas.config` has it.
+    pub(super) fn text(&self) -> String {
+        let quoted = |text: &str| {
+            text.replace('\\', "\\\\")
+                .replace('"', "\\\"")
+                .replace('\n', "\\n")
+                .replace('\r', "\\r")
+        };
+        let options = self
+            .options
+            .iter()
+            .map(|(name, value)| format!(" \"{}\"=\"{}\"", quoted(name), quoted(value)));
+        format!("{} required{};", self.class, options.collect::<String>())
+    }
+}
+
+/// The login modules of each section of a JAAS file.
+pub(super) fn sections(text: &str) -> Result<BTreeMap<String, Vec<Module>>, String> {
+    let mut tokens = Tokens(text.trim_start_matches('\u{feff}').chars().peekable());
+    let mut sections = BTreeMap::new();
+    while let Some(first) = tokens.next() {
+        let (Token::Word(name), Some(Token::Sign('{'))) = (first, tokens.next()) else {
+            return Err("a section begins as `KafkaServer {`".to_owned());
+        };
+        let mut modules = Vec::new();
+        let end = loop {
+            match tokens.next() {
+                Some(Token::Word(class)) => modules.push(Module::parse(class, &mut tokens)?),
+                other => break (other, tokens.next()),
+            }
+        };
+        if !matches!(end, (Some(Token::Sign('}')), Some(Token::Sign(';')))) {
+            return Err(format!("`}};` has to end the section {name}"));
+        }
+        sections.insert(name, modules);
+    }
+    Ok(sections)
 }
 
 enum Token {

@@ -17,6 +17,7 @@ mod base64_text;
 mod credential;
 mod host;
 mod jaas;
+pub(crate) mod jaas_file;
 mod jks;
 mod keystore;
 mod listener;
