@@ -19,6 +19,7 @@ use std::path::Path;
 
 const LOG: &str = "__cluster_metadata-0";
 const SNAPSHOT: &str = ".checkpoint";
+const BOOTSTRAP: &str = "bootstrap.checkpoint";
 
 /// The files that tell of a cluster, with their sizes. There are none if no Kafka has run on the directory.
 pub(super) fn files(metadata_dir: &Path) -> io::Result<BTreeMap<String, u64>> {
@@ -73,6 +74,15 @@ impl Cluster {
         }
         for log in logs {
             cluster.add(&log, cluster.end)?;
+        }
+        Ok(cluster)
+    }
+
+    /// What `kafka-storage.sh format` has written for a new cluster. Kafka 4.3 has it in a file of its own, and not in the first snapshot.
+    pub(super) fn formatted(metadata_dir: &Path) -> io::Result<Cluster> {
+        let (mut cluster, path) = (Cluster::read(metadata_dir)?, metadata_dir.join(BOOTSTRAP));
+        if path.try_exists()? {
+            cluster.add(&path, i64::MIN)?;
         }
         Ok(cluster)
     }

@@ -116,6 +116,9 @@ impl Takeover {
         }
         let mut start = Start::of(dir)?;
         let remembered = start.remembered();
+        if self.cluster.is_none() && !remembered.exists() {
+            take_formatted_users(options)?;
+        }
         [remembered.of_broker, remembered.of_all_brokers] = self.changed;
         let mut defaults = options.topic_defaults.changed(remembered.changed());
         match &self.cluster {
@@ -246,6 +249,21 @@ fn refuse_unknown_tiers(dir: &Path) -> Result<(), Error> {
         ));
     }
     Ok(())
+}
+
+/// Adds the users of `kafka-storage.sh format --add-scram`. That is done at the first start only, so that a deleted user stays deleted.
+fn take_formatted_users(options: &Options) -> io::Result<()> {
+    let formatted = Cluster::formatted(metadata_dir(options))?;
+    let users = &formatted.image().policies.users;
+    if users.is_empty() {
+        return Ok(());
+    }
+    Users::open(&options.dir)?.change(|all| {
+        for (name, credentials) in users {
+            all.entry(name.clone()).or_insert_with(|| credentials.clone());
+        }
+        Ok(())
+    })
 }
 
 fn take_policies(dir: &Path, policies: &Policies, topics: usize) -> Result<(), Error> {
