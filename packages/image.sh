@@ -22,7 +22,7 @@ pack "$work/image/layer.tar" -C "$work/root" loglane data tmp
 
 cat >"$work/image/config" <<END
 {"architecture":"$arch","os":"linux","created":"1970-01-01T00:00:00Z",
- "config":{"Entrypoint":["/loglane","--dir","/data","serve"],"Env":["PATH=/"],"ExposedPorts":{"9092/tcp":{}},"Volumes":{"/data":{}}},
+ "config":{"Entrypoint":["/loglane","--dir","/data","serve","--container"],"Env":["PATH=/"],"ExposedPorts":{"9092/tcp":{}},"Volumes":{"/data":{}}},
  "rootfs":{"type":"layers","diff_ids":["sha256:$(digest "$work/image/layer.tar")"]},
  "history":[{"created":"1970-01-01T00:00:00Z","created_by":"packages/image.sh"}]}
 END

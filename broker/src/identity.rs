@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-use crate::file::{read, replace};
+use crate::file::{exists, read, replace};
 use crate::properties;
 use crate::runtime;
 use loglane::topic_id_text;
@@ -14,6 +14,29 @@ use std::path::Path;
 
 const KAFKAS: &str = "meta.properties";
 const OURS: &str = "loglane-cluster.properties";
+
+/// Gives a directory the ids of its cluster and, for a member, of its node, unless it has them.
+pub(crate) fn format(dir: &Path, cluster: &str, member: Option<i32>) -> io::Result<()> {
+    if cluster.contains(|sign: char| !sign.is_ascii_graphic() || sign == '\\') {
+        return Err(io::Error::new(
+            ErrorKind::InvalidInput,
+            format!("{cluster:?} is no id of a cluster"),
+        ));
+    }
+    if exists(&dir.join(KAFKAS))? || member.is_none() && exists(&dir.join(OURS))? {
+        return Ok(());
+    }
+    let directory = topic_id_text(runtime::random_id());
+    let (name, text) = match member {
+        Some(node) => (
+            KAFKAS,
+            format!("version=1\ncluster.id={cluster}\nnode.id={node}\ndirectory.id={directory}\n"),
+        ),
+        None => (OURS, format!("cluster.id={cluster}\n")),
+    };
+    tracing::info!(dir = %dir.display(), cluster, "formatting the directory");
+    replace(&dir.join(name), text.as_bytes(), 0o666)
+}
 
 /// The cluster's id. A directory that has none gets one, and keeps it.
 pub(crate) fn cluster_id(dir: &Path) -> io::Result<String> {

@@ -90,7 +90,7 @@ pub use error::Error;
 
 pub use listener::Listener;
 pub use monitor::metrics;
-pub use properties::{Properties, Told};
+pub use properties::{Environment, Properties, Told};
 pub use security::{ClientCertificate, Mechanism, SecurityOptions, Users};
 pub use server::Server;
 #[doc(hidden)]

@@ -79,6 +79,12 @@ impl Server {
         for dir in more_dirs {
             engines.push(open_engine(host, &options, dir, &clock, files)?);
         }
+        if let Some(cluster) = &options.formats_for {
+            let member = options.joins_cluster().then_some(options.node_id);
+            for empty in engines.iter().filter(|engine| engine.partition_names().is_empty()) {
+                identity::format(empty.dir(), cluster, member)?;
+            }
+        }
         let cluster_id = identity::cluster_id(&options.dir)?;
         let defaults = match takeover {
             Some(takeover) => {

@@ -10,7 +10,7 @@ use crate::output::Output;
 use crate::settings::pair;
 use crate::stop;
 use clap::Args;
-use loglane_broker::{Error, Listener, Options, Properties, Server};
+use loglane_broker::{Environment, Error, Listener, Options, Properties, Server};
 use sd_notify::NotifyState;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
@@ -28,6 +28,14 @@ pub(crate) struct Serve {
     /// Kafka's server.properties. Arguments and --set override the file
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Read settings from the KAFKA_* and KAFKA_CFG_* variables of Kafka's container images, and format an empty directory for CLUSTER_ID.
+    /// Variables override the file
+    #[arg(long)]
+    from_env: bool,
+    /// Run as the entry point of an image. If there are such variables, this is --from-env and --insecure, and --dir holds only if neither
+    /// they nor a volume of Kafka's images say where the data is
+    #[arg(long)]
+    container: bool,
     /// One of Kafka's settings, e.g. num.partitions=6. Can be given more than once
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
@@ -149,9 +157,16 @@ impl Serve {
         Err(Failure::new("the broker stopped by itself", "the lines above say why"))
     }
 
-    /// Reads the file, then `--set`, then the other arguments. A later value overrides an earlier one.
+    /// Reads the file, then the variables, then `--set`, then the other arguments. A later value overrides an earlier one.
     fn options(&self, global: &Global) -> Result<Options, Failure> {
         let mut properties = Properties::default();
+        let variables = std::env::vars_os().map(|(name, value)| {
+            (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
+        });
+        let environment: Environment = variables.collect();
+        let named = environment.names_of_settings();
+        let replaces_image = self.container && !named.is_empty();
+        let is_insecure = self.insecure || replaces_image;
         if let Some(path) = &self.config {
             let file = std::fs::read(path).map_err(|error| {
                 let what = format!("cannot read {}: {error}", path.display());
@@ -159,6 +174,12 @@ impl Serve {
             })?;
             let read = properties.read(&file);
             read.map_err(|error| wrong(&format!("{}: {error}", path.display())))?;
+        }
+        if self.from_env || replaces_image {
+            let read = properties.read_environment(&environment);
+            read.map_err(|error| wrong(&format!("KAFKA_* variables: {error}")))?;
+        } else if !named.is_empty() {
+            tracing::warn!("these variables are not read without --from-env: {}", named.join(", "));
         }
         properties.java_options(&std::env::var("KAFKA_OPTS").unwrap_or_default());
         for (name, value) in &self.set {
@@ -191,15 +212,20 @@ impl Serve {
         if let Some(Advertised::Address(host, port)) = &self.advertise {
             options.advertised = Some((host.clone(), *port));
         }
-        if !self.insecure {
+        if !is_insecure {
             stay_here(&mut options, &told.without_host);
         }
         options.monitor = self.monitor;
         options.applies_defaults = self.apply_defaults;
-        if let Some(dir) = &global.dir {
-            options.dir.clone_from(dir);
+        if self.from_env || replaces_image {
+            options.formats_for = Some(environment.cluster_id().to_owned());
         }
-        check(&options, &told.without_host, self.insecure)?;
+        let stated = Some(options.dir.clone()).filter(|dir| !dir.as_os_str().is_empty());
+        let of_image = replaces_image.then(|| stated.or_else(Environment::mounted_dir)).flatten();
+        if let Some(dir) = of_image.or_else(|| global.dir.clone()) {
+            options.dir = dir;
+        }
+        check(&options, &told.without_host, is_insecure)?;
         Ok(options)
     }
 }

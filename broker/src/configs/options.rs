@@ -111,6 +111,9 @@ pub struct Options {
     /// If true, the defaults of topics hold from now on for all topics of the directory, and may delete their records. Default false: a
     /// topic keeps its records if an earlier version of Loglane did not apply a default to it, or if its settings in Kafka are not known.
     pub applies_defaults: bool,
+    /// The id of the cluster for which a directory without partitions is formatted, as by `kafka-storage.sh format`. One that is formatted stays
+    /// as it is. Default `None`: a member of a cluster needs formatted directories, and a single broker gets a random id.
+    pub formats_for: Option<String>,
     /// The settings are those of a node of Kafka that is a broker and a controller.
     pub(crate) replaces_controller: bool,
     /// The directories of `log.dirs` behind the first one, which a single broker does not use.
@@ -194,6 +197,7 @@ impl Options {
             connections_idle_max: Duration::from_secs(10 * 60),
             gives_up: None,
             applies_defaults: false,
+            formats_for: None,
             replaces_controller: false,
             unused_dirs: Vec::new(),
             provided: Provided::default(),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `text.rs` | the syntax of the file |
 //! | `names.rs` | all names that Kafka has, and the nearest one to a name that it has not |
+//! | `environment.rs` | settings in the variables of container images |
 //! | `providers.rs` | values from variables, files and directories |
 //! | `listeners.rs` | where the broker listens, and where clients connect to |
 //! | `roles.rs` | whether the broker can play the part that the settings give this node |
@@ -13,6 +14,7 @@
 
 #![forbid(unsafe_code)]
 
+mod environment;
 mod listeners;
 mod membership;
 mod names;
@@ -20,6 +22,7 @@ mod providers;
 mod roles;
 mod text;
 
+pub use environment::Environment;
 pub(crate) use text::parse;
 
 use crate::error::Error;
@@ -70,6 +73,15 @@ impl Properties {
     /// [`Error::Setting`].
     pub fn read(&mut self, file: &[u8]) -> Result<(), Error> {
         self.extend(text::parse(file).map_err(Error::Setting)?)
+    }
+
+    /// Takes the settings of `KAFKA_*` and `KAFKA_CFG_*` variables, as [`Properties::read`] takes those of a file.
+    ///
+    /// # Errors
+    /// [`Error::Setting`].
+    pub fn read_environment(&mut self, environment: &Environment) -> Result<(), Error> {
+        let settings = environment.settings(&self.given, environment::SECRETS.as_ref());
+        self.extend(settings.map_err(Error::Setting)?.into_iter().collect())
     }
 
     fn extend(&mut self, settings: Vec<(String, String)>) -> Result<(), Error> {
