@@ -1,4 +1,4 @@
-//! Looks for new certificates of all listeners as long as the broker runs, so that nobody has to restart it for them (Kafka: `SslFactory.reconfigure`).
+//! Looks for new certificates, and for new keys of the issuers of tokens, as long as the broker runs, so that nobody has to restart it for them (Kafka: `SslFactory.reconfigure`).
 
 #![forbid(unsafe_code)]
 
@@ -11,12 +11,20 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) fn watch(broker: &Arc<Broker>) {
-    if broker.endpoints.iter().all(|endpoint| endpoint.security.tls.is_none()) {
+    if broker
+        .endpoints
+        .iter()
+        .all(|one| one.security.tls.is_none() && one.security.tokens.is_none())
+    {
         return;
     }
     let next = Arc::downgrade(broker);
     broker.timers.run_in(POLL_INTERVAL, move || {
         let Some(broker) = next.upgrade() else { return };
+        let validators = broker.endpoints.iter().filter_map(|one| one.security.tokens.clone());
+        for validator in validators.filter(|validator| validator.keys.begin_refresh()) {
+            broker.disk.run(move || validator.keys.refresh());
+        }
         // The files may be on a disk that is slow.
         Arc::clone(&broker).jobs.run(move || {
             let all = broker.endpoints.iter().filter_map(|endpoint| endpoint.security.tls.as_ref());

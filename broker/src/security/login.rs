@@ -4,6 +4,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::listener::Sasl;
 use super::scram::{Exchange, First};
 use super::{ListenerSecurity, Mechanism, Principal, Users};
 use crate::runtime;
@@ -16,6 +17,10 @@ use std::time::{Duration, Instant};
 
 /// The least time between two re-authentications, as in Kafka, since checking a password is expensive.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// All that a client learns of a token that is refused.
+const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
+/// Java's clients count the end of a session in nanoseconds, which a token without a real end would overflow.
+const SESSION_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Who is at the other end of a connection.
 pub(crate) struct Login {
@@ -29,7 +34,7 @@ pub(crate) struct Login {
 struct LoginState {
     step: Step,
     /// By which the client has logged in.
-    mechanism: Option<Mechanism>,
+    mechanism: Option<Sasl>,
     /// When the last re-authentication began.
     renewed: Option<Instant>,
 }
@@ -40,7 +45,9 @@ enum Step {
     /// The client has to choose a mechanism.
     Handshake,
     /// The client has to send the first message of its mechanism.
-    First(Mechanism, Form),
+    First(Sasl, Form),
+    /// The client has to acknowledge that its token is refused (RFC 7628, 3.2.3).
+    Refused(String, Form),
     /// The client has to prove that it knows the password.
     Last(Box<Exchange>, Form),
     /// It is logged in, or has failed to.
@@ -149,13 +156,13 @@ impl Login {
     /// How the next message of a mechanism comes; `None` if none is expected.
     pub(crate) fn form(&self) -> Option<Form> {
         match &self.state.lock().step {
-            Step::First(_, form) | Step::Last(_, form) => Some(*form),
+            Step::First(_, form) | Step::Last(_, form) | Step::Refused(_, form) => Some(*form),
             Step::Tls | Step::Handshake | Step::Over => None,
         }
     }
 
     /// The client chooses a mechanism.
-    pub(crate) fn choose(&self, name: &str, form: Form, offered: &[Mechanism]) -> Result<(), Code> {
+    pub(crate) fn choose(&self, name: &str, form: Form, offered: &[Sasl]) -> Result<(), Code> {
         let mut state = self.state.lock();
         let is_renewal = match state.step {
             Step::Handshake => false,
@@ -171,7 +178,7 @@ impl Login {
             }
             state.renewed = Some(runtime::now());
         }
-        let is_same = |mechanism: &&Mechanism| !is_renewal || state.mechanism == Some(**mechanism);
+        let is_same = |mechanism: &&Sasl| !is_renewal || state.mechanism == Some(**mechanism);
         let found = offered.iter().find(|mechanism| mechanism.name() == name).filter(is_same);
         let mechanism = *found.ok_or(Code::UnsupportedSaslMechanism)?;
         state.step = Step::First(mechanism, form);
@@ -188,11 +195,13 @@ impl Login {
         // An event loop that asks for the state does not wait until a password is checked.
         let step = std::mem::replace(&mut self.state.lock().step, Step::Over);
         match step {
-            Step::First(Mechanism::Plain, _) => {
+            Step::First(mechanism @ Sasl::Password(Mechanism::Plain), _) => {
                 let user = plain(users, security, token)?;
-                self.done(security, Mechanism::Plain, &user, Vec::new())
+                self.done(mechanism, &user, Vec::new(), security.session(mechanism))
             }
-            Step::First(mechanism, form) => {
+            Step::First(Sasl::OAuthBearer, form) => self.take_token(security, token, form),
+            Step::Refused(reason, _) => Err(Refusal { message: INVALID_TOKEN.to_owned(), reason }),
+            Step::First(Sasl::Password(mechanism), form) => {
                 let first = First::read(token)?;
                 let credential = users.credential(&first.user, mechanism)?;
                 let unknown = || Refusal::unknown_user(mechanism, &first.user);
@@ -203,18 +212,43 @@ impl Login {
             }
             Step::Last(exchange, _) => {
                 let message = exchange.end(token)?;
-                self.done(security, exchange.mechanism, &exchange.user, message)
+                let mechanism = Sasl::Password(exchange.mechanism);
+                self.done(mechanism, &exchange.user, message, security.session(mechanism))
             }
             Step::Tls | Step::Handshake | Step::Over => Err(Refusal::new("no login is under way")),
         }
     }
 
-    fn done(
+    /// The session of a token ends when the token expires, or earlier by `connections.max.reauth.ms`.
+    fn take_token(
         &self,
         security: &ListenerSecurity,
-        mechanism: Mechanism,
+        message: &[u8],
+        form: Form,
+    ) -> Result<Reply, Refusal> {
+        let validator =
+            security.tokens.as_ref().ok_or_else(|| Refusal::new("no login is under way"))?;
+        match validator.check(message) {
+            Ok(token) => {
+                let limit =
+                    Some(security.session(Sasl::OAuthBearer)).filter(|limit| !limit.is_zero());
+                let session =
+                    token.expires_in.clamp(Duration::from_millis(1), limit.unwrap_or(SESSION_MAX));
+                self.done(Sasl::OAuthBearer, &token.subject, Vec::new(), session)
+            }
+            Err(reason) => {
+                self.state.lock().step = Step::Refused(reason, form);
+                Ok(Reply { token: INVALID_TOKEN.into(), session: Duration::ZERO })
+            }
+        }
+    }
+
+    fn done(
+        &self,
+        mechanism: Sasl,
         user: &str,
         token: Vec<u8>,
+        session: Duration,
     ) -> Result<Reply, Refusal> {
         let before = self.user.get_or_init(|| Arc::new(Principal::new(user)));
         if before.name() != user {
@@ -222,7 +256,6 @@ impl Login {
             return Err(Refusal::new(&reason));
         }
         self.state.lock().mechanism = Some(mechanism);
-        let session = security.session(mechanism);
         if !session.is_zero() {
             let ends = runtime::since(self.started) + session;
             let ends_ms = u64::try_from(ends.as_millis()).unwrap_or(u64::MAX);

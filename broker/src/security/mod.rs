@@ -23,6 +23,7 @@ mod keystore;
 mod listener;
 mod login;
 mod mapping;
+mod oauth;
 mod options;
 mod outgoing;
 mod principal;

@@ -110,12 +110,13 @@ pub(super) struct ByName {
     pub(super) mapping: MappingRules,
     /// The entries of `sasl.enabled.mechanisms` that have no password.
     pub(super) other_mechanisms: BTreeSet<String>,
+    pub(super) oauth: Secret<super::oauth::Settings>,
     /// There is a JAAS entry for GSSAPI, which is otherwise only Kafka's default.
     pub(super) has_kerberos: bool,
     /// Who may log in by PLAIN. `None`: the users of the directory.
     pub(super) plain_users: Option<PlainUsers>,
     /// After which time clients have to log in again: of a mechanism, or of all. Zero: never.
-    pub(super) sessions: BTreeMap<Option<Mechanism>, Duration>,
+    pub(super) sessions: BTreeMap<Option<&'static str>, Duration>,
     /// Largest request of a client that has not logged in (`sasl.server.max.receive.size`), if it is smaller than the broker's own limit.
     pub(super) login_bytes_max: Option<usize>,
     /// How long a client that failed to log in waits for its answer. `None`: Kafka's default.

@@ -76,6 +76,16 @@ impl SecurityOptions {
     /// listener holds for all; [`crate::Properties`] knows the names of listeners, and sets it for that one.
     pub fn set(&mut self, key: &str, value: &str) -> Option<Result<(), String>> {
         let name = of_one_listener(key).map_or(key, |(_, name)| name);
+        if super::oauth::reads(name) {
+            self.by_name.oauth.0.insert(name.to_owned(), value.trim().to_owned());
+            return Some(Ok(()));
+        }
+        if name == "oauthbearer.connections.max.reauth.ms" {
+            let time = milliseconds(value.trim()).map_err(|why| format!("{key}: {why}"));
+            return Some(
+                time.map(|time| _ = self.by_name.sessions.insert(Some(OAUTHBEARER), time)),
+            );
+        }
         if name == "gssapi.sasl.jaas.config" {
             self.by_name.has_kerberos = true;
             return Some(Ok(()));
@@ -123,7 +133,7 @@ impl SecurityOptions {
                 milliseconds(value).and_then(|delay| put(&mut more.failure_delay, Some(delay)))
             }
             "connections.max.reauth.ms" => milliseconds(value).map(|time| {
-                more.sessions.insert(mechanism, time);
+                more.sessions.insert(mechanism.map(Mechanism::name), time);
             }),
             "sasl.enabled.mechanisms" => {
                 let names = value.to_ascii_uppercase();
