@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::endpoint::Endpoint;
 use crate::groups::Groups;
 use crate::jobs::Jobs;
+use crate::reconfiguration::Reconfiguration;
 use crate::security::Security;
 use crate::shares::Shares;
 use crate::transactions::Transactions;
@@ -27,6 +28,7 @@ pub(crate) struct Broker {
     pub(crate) cluster_id: String,
     /// The addresses at which clients reach the broker.
     pub(crate) endpoints: Vec<Arc<Endpoint>>,
+    pub(crate) reconfiguration: Arc<Reconfiguration>,
 }
 
 impl Deref for Broker {

@@ -3,7 +3,6 @@
 #![forbid(unsafe_code)]
 
 use crate::broker::Broker;
-use crate::security::TlsFiles;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,10 +10,8 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) fn watch(broker: &Arc<Broker>) {
-    if broker
-        .endpoints
-        .iter()
-        .all(|one| one.security.tls.is_none() && one.security.tokens.is_none())
+    if !broker.reconfiguration.has_certificates()
+        && broker.endpoints.iter().all(|one| one.security.tokens.is_none())
     {
         return;
     }
@@ -27,8 +24,7 @@ pub(crate) fn watch(broker: &Arc<Broker>) {
         }
         // The files may be on a disk that is slow.
         Arc::clone(&broker).jobs.run(move || {
-            let all = broker.endpoints.iter().filter_map(|endpoint| endpoint.security.tls.as_ref());
-            all.for_each(TlsFiles::reload);
+            broker.reconfiguration.reload_certificates(false);
             watch(&broker);
         });
     });

@@ -25,6 +25,7 @@
 //! | `clock` | the steady clock and the date, and which is for what |
 //! | `security` | logins, users, what each may do |
 //! | `configs` | Kafka's settings as its tools name and show them, and the options of a broker |
+//! | `reconfiguration` | applies dynamic settings while the broker runs |
 //! | `metadata` | what Apache Kafka knows of a cluster, for the way there and back |
 //! | `monitor` | metrics for Prometheus, and a page for people |
 //! | `tools` | what the commands of the program need: the groups of a directory, and a share consumer |
@@ -71,6 +72,7 @@ mod net;
 mod planted;
 mod pool;
 mod properties;
+mod reconfiguration;
 mod recovery;
 mod runtime;
 mod security;

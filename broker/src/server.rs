@@ -5,7 +5,7 @@
 use crate::broker::Broker;
 use crate::cluster::image::Policies;
 use crate::cluster::{ClusterBroker, Replicas};
-use crate::configs::{self, Defaults, OfGroups, Start};
+use crate::configs::{Defaults, OfGroups, Remembered, Start};
 use crate::context::Context;
 use crate::controller::{Controller, LocalController, RemoteController};
 use crate::endpoint::{Endpoint, bind};
@@ -17,10 +17,10 @@ use crate::metadata::Takeover;
 use crate::monitor::Monitor;
 use crate::net::{ConnectionQuotas, Loops, Memory, ResponseMemory, Shared};
 use crate::pool::Pool;
+use crate::reconfiguration::Reconfiguration;
 use crate::runtime::{JoinHandle, System};
 use crate::security::Security;
 use crate::shares::Shares;
-use crate::sync::Mutex;
 use crate::threads::Threads;
 use crate::tools::directory::{self, Answering};
 use crate::topics::Topics;
@@ -110,16 +110,24 @@ impl Server {
         let security =
             Arc::new(Security::new(own, &options.security, options.listeners(), &threads)?);
         let group_settings = Arc::new(OfGroups::open(own)?);
+        let quotas = ConnectionQuotas::new(&options, descriptors.clients, &loops)?;
+        let reconfiguration = Reconfiguration::new(&options, &endpoints, &quotas)?;
         let told = {
             let (security, group_settings) = (Arc::clone(&security), Arc::clone(&group_settings));
-            let tell_of_changes = teller_of_changes(&options);
+            let (reconfiguration, id) = (Arc::clone(&reconfiguration), options.node_id);
             move |policies: &Policies| {
                 policies.take_effect(&security, &group_settings);
-                tell_of_changes(policies);
+                reconfiguration.apply(policies.of_broker(id));
             }
         };
         let disk = Arc::new(Pool::new(&threads));
-        let member = ClusterBroker::join(&options, &engines, &endpoints, (&threads, &disk), told)?;
+        let member = ClusterBroker::join(
+            (&options, &reconfiguration),
+            &engines,
+            &endpoints,
+            (&threads, &disk),
+            told,
+        )?;
         let member = member.map(Arc::new);
         let image = member.as_ref().map_or_else(Arc::default, |member| Arc::clone(&member.image));
         let replicas = match &member {
@@ -131,10 +139,13 @@ impl Server {
         let (jobs, timers, admin) =
             (job("loglane-jobs")?, job("loglane-timers")?, job("loglane-admin")?);
         let (controller, local): (Arc<dyn Controller>, _) = match &member {
-            Some(member) => (Arc::new(RemoteController::new(member, &options, &jobs)), None),
+            Some(member) => {
+                (Arc::new(RemoteController::new(member, (&options, &reconfiguration), &jobs)), None)
+            }
             None => {
+                reconfiguration.apply(Remembered::read(&options.dir)?.changed());
                 let local = LocalController::open(
-                    (&options, defaults.unwrap_or_default()),
+                    (&options, &reconfiguration, defaults.unwrap_or_default()),
                     &endpoints,
                     (&engine, &topics, &replicas),
                     (&security, &group_settings),
@@ -146,7 +157,6 @@ impl Server {
             }
         };
         let memory = Memory::new(options.requests_bytes_max);
-        let quotas = ConnectionQuotas::new(&options, descriptors.clients, &loops)?;
         let context = Arc::new(Context {
             options,
             engine,
@@ -181,6 +191,7 @@ impl Server {
             security,
             cluster_id,
             endpoints,
+            reconfiguration,
         });
         if let Some(local) = local {
             let broker = Arc::downgrade(&broker);
@@ -242,6 +253,11 @@ impl Server {
     pub fn listeners(&self) -> Vec<(SocketAddr, &'static str)> {
         let endpoints = self.broker.endpoints.iter();
         endpoints.map(|endpoint| (endpoint.address, endpoint.listener.protocol())).collect()
+    }
+
+    /// Reads all certificates and keys again. The broker also does that by itself, within a second after their files have changed.
+    pub fn reload_certificates(&self) {
+        self.broker.reconfiguration.reload_certificates(true);
     }
 
     /// False when it has stopped by itself, after an error that is in the log.
@@ -321,18 +337,6 @@ fn defaults_of_member(options: &Options, engines: &[Arc<Engine>]) -> Result<Defa
         Start::of(dir)?.finish(options, dir, engine, &mut defaults)?;
     }
     Ok(defaults)
-}
-
-/// Writes to the log which dynamic settings of a member do not hold, whenever they have changed.
-fn teller_of_changes(options: &Options) -> impl Fn(&Policies) + Send + 'static {
-    let (options, told) = (options.clone(), Mutex::<[configs::Values; 2]>::default());
-    move |policies| {
-        let changed = policies.of_broker(options.node_id);
-        let now = changed.map(|(_, values)| values.clone());
-        if std::mem::replace(&mut *told.lock(), now.clone()) != now {
-            configs::tell_of_unserved(&options, changed, configs::holds_on_a_member);
-        }
-    }
 }
 
 /// Opens a directory. The event loops run the engine of the first one, and any other engine has threads of its own.

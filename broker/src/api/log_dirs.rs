@@ -36,7 +36,7 @@ pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeLogDirsReques
     query(broker, from, |broker, from| {
         let results = broker.replicas.dirs.iter().map(|dir| {
             described(dir.engine.dir(), || topics_in(broker, dir, &from.body))
-                .with_is_cordoned(dir.is_cordoned)
+                .with_is_cordoned(dir.is_cordoned())
         });
         from.answer.send(&DescribeLogDirsResponse::default().with_results(results.collect()));
     });

@@ -6,7 +6,7 @@
 use super::Shutdown;
 use super::stream::Stream;
 use crate::runtime::{self, Interrupt};
-use crate::security::{OwnLogin, SaslClient};
+use crate::security::{OwnLogin, SaslClient, TlsFiles};
 use bytes::{Bytes, BytesMut};
 use loglane_protocol::messages::{
     ApiKey, ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader,
@@ -33,7 +33,7 @@ const NAME: StrBytes = StrBytes::from_static_str("loglane");
 #[derive(Clone, Default)]
 pub(crate) struct ClientSecurity {
     /// What connections are encrypted with.
-    pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub(crate) tls: Option<Arc<TlsFiles<ClientConfig>>>,
     /// As whom the broker logs in.
     pub(crate) login: Option<OwnLogin>,
 }
@@ -111,8 +111,8 @@ impl Connection {
         // Every node that a member can work with has this version.
         let first = [(ApiVersionsRequest::KEY, VersionRange { min: 4, max: 4 })];
         let api_versions = NodeApiVersions { apis: first.into(), features: BTreeMap::new() };
-        let stream =
-            Stream::new(socket, host, security.tls.as_ref(), &cancellation.after(CONNECT_TIMEOUT))?;
+        let tls = security.tls.as_ref().map(|files| files.config());
+        let stream = Stream::new(socket, host, tls.as_ref(), &cancellation.after(CONNECT_TIMEOUT))?;
         let mut connection = Connection { stream, cancellation, next: 0, api_versions };
         let who = ApiVersionsRequest::default()
             .with_client_software_name(NAME)

@@ -3,35 +3,38 @@
 #![forbid(unsafe_code)]
 
 use super::{Fault, Node};
-use crate::configs::Membership;
 use crate::error::Error;
 use loglane::{Engine, EventKind, TopicPartition, Uuid};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 pub(crate) struct Dir {
     /// The `directory.id` of its `meta.properties`.
     pub(crate) id: Uuid,
     pub(crate) engine: Arc<Engine>,
-    /// It gets no new replicas while another directory can take them.
-    pub(crate) is_cordoned: bool,
+    cordon: Arc<AtomicBool>,
     /// The first event of the engine that [`Dir::poll_damage`] has not seen.
     next_event: AtomicU64,
 }
 
 impl Dir {
-    pub(super) fn new(id: Uuid, engine: &Arc<Engine>, is_cordoned: bool) -> Arc<Dir> {
-        Arc::new(Dir { id, engine: Arc::clone(engine), is_cordoned, next_event: AtomicU64::new(0) })
+    pub(super) fn new(id: Uuid, engine: &Arc<Engine>, cordon: Arc<AtomicBool>) -> Arc<Dir> {
+        Arc::new(Dir { id, engine: Arc::clone(engine), cordon, next_event: AtomicU64::new(0) })
+    }
+
+    /// It gets no new replicas while another directory can take them.
+    pub(crate) fn is_cordoned(&self) -> bool {
+        self.cordon.load(Ordering::Relaxed)
     }
 
     /// Reads the ids of the directories, which all have to belong to this node. `engines` has them in the order of `log.dirs`.
     pub(super) fn read_all(
         node: &Node,
         engines: &[Arc<Engine>],
-        membership: &Membership,
+        cordons: &[Arc<AtomicBool>],
     ) -> Result<Vec<Arc<Dir>>, Error> {
         let mut dirs: Vec<Arc<Dir>> = Vec::new();
-        for (place, engine) in engines.iter().enumerate() {
+        for (engine, cordon) in engines.iter().zip(cordons) {
             let (read, path) = (Node::read(engine.dir(), node.id)?, engine.dir().display());
             let help = "take it out of log.dirs, or format it anew with kafka-storage.sh";
             if read.cluster != node.cluster {
@@ -46,7 +49,7 @@ impl Dir {
                     help,
                 ));
             }
-            dirs.push(Dir::new(read.directory, engine, membership.cordoned.contains(&place)));
+            dirs.push(Dir::new(read.directory, engine, Arc::clone(cordon)));
         }
         Ok(dirs)
     }

@@ -16,6 +16,7 @@ use loglane::Uuid;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Time between heartbeats while the controllers have not done yet what the broker wants.
@@ -104,8 +105,8 @@ pub(super) struct HeartbeatSender {
     pub(super) node: Arc<Node>,
     pub(super) broker_epoch: i64,
     pub(super) applied: Applied,
-    /// The directories in which no replicas are to be placed.
-    pub(super) cordoned: Vec<Uuid>,
+    /// Each directory, and whether no replicas are to be placed in it.
+    pub(super) cordons: Vec<(Uuid, Arc<AtomicBool>)>,
     pub(super) interval: Duration,
     pub(super) end: Shutdown,
 }
@@ -143,13 +144,14 @@ impl HeartbeatSender {
     }
 
     fn request(&self, wish: Target) -> BrokerHeartbeatRequest {
+        let cordoned = self.cordons.iter().filter(|(_, is_so)| is_so.load(Ordering::Relaxed));
         BrokerHeartbeatRequest::default()
             .with_broker_id(self.node.id.into())
             .with_broker_epoch(self.broker_epoch)
             .with_current_metadata_offset(self.applied.offset())
             .with_want_fence(wish == Target::CatchUp)
             .with_want_shut_down(wish == Target::ControlledShutdown)
-            .with_cordoned_log_dirs(Some(self.cordoned.clone()))
+            .with_cordoned_log_dirs(Some(cordoned.map(|(id, _)| *id).collect()))
     }
 
     fn check(&self, code: i16) -> Result<(), Fault> {

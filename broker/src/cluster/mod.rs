@@ -73,8 +73,8 @@ use crate::endpoint::Endpoint;
 use crate::error::Error;
 use crate::jobs::Jobs;
 use crate::pool::Pool;
+use crate::reconfiguration::Reconfiguration;
 use crate::runtime;
-use crate::security::Outgoing;
 use crate::threads::Threads;
 use controllers::{ControllerChannel, Controllers};
 use fetchers::Fetchers;
@@ -126,7 +126,7 @@ impl ClusterBroker {
     /// # Errors
     /// [`Error::Cluster`] if the cluster does not take the broker.
     pub(crate) fn join(
-        options: &Options,
+        (options, reconfiguration): (&Options, &Reconfiguration),
         engines: &[Arc<Engine>],
         endpoints: &[Arc<Endpoint>],
         (threads, disk): (&Threads, &Arc<Pool>),
@@ -134,12 +134,16 @@ impl ClusterBroker {
     ) -> Result<Option<ClusterBroker>, Error> {
         let Some(membership) = &options.membership else { return Ok(None) };
         let node = Arc::new(Node::read(&options.dir, options.node_id)?);
-        let dirs = Dir::read_all(&node, engines, membership)?;
+        let dirs = Dir::read_all(&node, engines, &reconfiguration.cordons)?;
         let end = Shutdown::new(options.gives_up.clone());
         let last_run = LastRun::recover(&dirs, &node, &end)?;
         let known = membership.controllers.clone();
-        let controllers = Arc::new(Controllers::new(known, security(&membership.outgoing)?, &end));
-        let to_brokers = security(&membership.to_brokers)?;
+        let [to_controllers, to_brokers] = [
+            (&membership.outgoing, &reconfiguration.to_controllers),
+            (&membership.to_brokers, &reconfiguration.to_brokers),
+        ]
+        .map(|(outgoing, tls)| ClientSecurity { tls: tls.clone(), login: outgoing.login.clone() });
+        let controllers = Arc::new(Controllers::new(known, to_controllers, &end));
         // If the start fails, the drop ends its threads.
         let running = Running::new(threads, &end);
         let (image, follower) = image::new(told);
@@ -162,7 +166,7 @@ impl ClusterBroker {
             node: Arc::clone(&node),
             broker_epoch,
             applied,
-            cordoned: dirs.iter().filter(|dir| dir.is_cordoned).map(|dir| dir.id).collect(),
+            cordons: dirs.iter().map(|dir| dir.id).zip(reconfiguration.cordons.clone()).collect(),
             interval: membership.heartbeat_interval,
             end: end.clone(),
         };
@@ -300,10 +304,6 @@ impl ClusterBroker {
     pub(crate) fn controller(&self) -> Arc<NodeApiVersions> {
         self.controllers.api_versions()
     }
-}
-
-fn security(outgoing: &Outgoing) -> Result<ClientSecurity, Error> {
-    Ok(ClientSecurity { tls: outgoing.tls()?, login: outgoing.login.clone() })
 }
 
 impl Drop for ClusterBroker {

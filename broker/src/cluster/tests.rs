@@ -452,7 +452,7 @@ fn heartbeats(
         node: node(),
         broker_epoch: 42,
         applied: Applied::new(),
-        cordoned: vec![node().directory],
+        cordons: vec![(node().directory, Arc::new(true.into()))],
         interval: Duration::from_secs(1),
         end: controllers.end.clone(),
     }

@@ -1,4 +1,4 @@
-//! What the broker is started with, by the names of Kafka's properties (Kafka: `KafkaConfig`). None of it changes while it runs.
+//! What the broker is started with, by the names of Kafka's properties (Kafka: `KafkaConfig`). `reconfiguration.rs` changes some while it runs.
 
 #![forbid(unsafe_code)]
 

@@ -3,23 +3,61 @@
 #![forbid(unsafe_code)]
 
 use super::{Defaults, Options, Setting, Source, Values, broker, kafka};
+use crate::security::of_one_listener;
 
-/// True for a dynamic setting that a single broker applies when it starts.
+pub(crate) const CORDONED: &str = "cordoned.log.dirs";
+
+/// True for a dynamic setting that a single broker applies when it starts, and not while it runs.
 pub(crate) fn holds_after_a_start(name: &str) -> bool {
     let is_dynamic = kafka::find(name).is_some_and(|known| known.mode != kafka::Mode::ReadOnly);
-    Defaults::has(name) || is_dynamic && broker::has(name)
+    is_dynamic && broker::has(name) && !limits_connections(name)
 }
 
-/// True for a dynamic setting that a member applies while it runs, or that concerns its controllers alone.
-pub(crate) fn holds_on_a_member(name: &str) -> bool {
-    Defaults::has(name) || name.ends_with(".replication.throttled.rate")
+/// True for a dynamic setting that the broker applies while it runs, or that concerns its controllers alone.
+pub(crate) fn holds_at_once(options: &Options, name: &str) -> bool {
+    let of_listener = of_one_listener(name).map(|(_, own)| own);
+    Defaults::has(name)
+        || limits_connections(name)
+        || of_listener.is_some_and(is_of_store) && listens_as(options, name)
+        || name.ends_with(".replication.throttled.rate")
+        || name == CORDONED && options.joins_cluster()
+}
+
+/// Whether the broker has the listener that a name begins with, or connects to it.
+fn listens_as(options: &Options, name: &str) -> bool {
+    let Some((listener, _)) = of_one_listener(name) else { return false };
+    let unnamed = options.listeners().into_iter().skip(options.listener_names.len());
+    let named = options
+        .listener_names
+        .iter()
+        .chain(options.membership.iter().map(|member| &member.outgoing.listener));
+    let mut all =
+        named.map(String::as_str).chain(unnamed.map(|listener| listener.protocol() as &str));
+    all.any(|known| known.eq_ignore_ascii_case(listener))
+}
+
+pub(crate) fn limits_connections(name: &str) -> bool {
+    let of_both = ["max.connection.creation.rate", "max.connections"];
+    match of_one_listener(name) {
+        Some((_, own)) => of_both.contains(&own),
+        None => {
+            of_both.contains(&name)
+                || ["max.connections.per.ip", "max.connections.per.ip.overrides"].contains(&name)
+        }
+    }
+}
+
+/// True for a setting of a keystore or a truststore, without the prefix of its listener.
+pub(crate) fn is_of_store(name: &str) -> bool {
+    ["ssl.keystore.", "ssl.truststore.", "ssl.key."].iter().any(|start| name.starts_with(start))
+        && kafka::find(name).is_some()
 }
 
 /// Writes to the log which dynamic settings do not hold. Values are left out, since some are secret.
 pub(crate) fn tell_of_unserved(
     options: &Options,
     changed: [(Source, &Values); 2],
-    holds: fn(&str) -> bool,
+    holds: impl Fn(&str) -> bool,
 ) {
     let names = changed.iter().flat_map(|(_, values)| values.keys());
     let names: Vec<&str> = names.map(String::as_str).filter(|name| !holds(name)).collect();

@@ -157,7 +157,7 @@ impl Defaults {
     }
 
     /// All such settings.
-    pub(super) fn all_unserved(&self) -> impl Iterator<Item = (&'static str, &str)> {
+    pub(crate) fn all_unserved(&self) -> impl Iterator<Item = (&'static str, &str)> {
         KEYS.iter().filter_map(|key| self.unserved(key))
     }
 

@@ -180,8 +180,7 @@ fn check_one(name: &str, value: &str, level: Source) -> Result<(), String> {
     if mode == Some(Mode::ReadOnly) {
         return Err(format!("Cannot update these configs dynamically: [{name}]"));
     }
-    if ["ssl.keystore.", "ssl.truststore.", "ssl.key."].iter().any(|start| name.starts_with(start))
-    {
+    if super::is_of_store(name) {
         return Err(format!(
             "{name} can be changed for one listener only: listener.name.LISTENER.{name}"
         ));

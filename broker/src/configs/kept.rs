@@ -85,7 +85,9 @@ impl Remembered {
         }
         let text = serde_json::to_string_pretty(&new)? + "\n";
         // It has no secrets, and whoever may read the records may back it up.
-        replace(&dir.join(FILE), text.as_bytes(), 0o666)
+        // Dynamic settings of listeners may be passwords and keys.
+        let has_secrets = self.of_broker.keys().any(|name| name.contains(".ssl."));
+        replace(&dir.join(FILE), text.as_bytes(), if has_secrets { 0o600 } else { 0o666 })
     }
 
     /// The dynamic settings, the nearest first.

@@ -2,8 +2,9 @@
 
 #![forbid(unsafe_code)]
 
+use super::check::parts_of;
 use crate::security::Outgoing;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 #[derive(Clone, Debug)]
@@ -41,6 +42,18 @@ pub(crate) struct Membership {
     /// The same for `__share_group_state` (`share.coordinator.state.topic.replication.factor` and `….min.isr`).
     pub(crate) shares_replicas: i16,
     pub(crate) shares_in_sync: i16,
+}
+
+/// The places in `log.dirs` of the directories that `cordoned.log.dirs` names.
+pub(crate) fn cordoned(named: &str, first: &Path, more: &[PathBuf]) -> Result<Vec<usize>, String> {
+    if parts_of(named).any(|one| one == "*") {
+        return Ok((0..=more.len()).collect());
+    }
+    let dirs = || std::iter::once(first).chain(more.iter().map(PathBuf::as_path));
+    let place = |one| dirs().position(|dir| dir == Path::new(one));
+    parts_of(named)
+        .map(|one| place(one).ok_or_else(|| format!("cordoned.log.dirs: log.dirs has no {one}")))
+        .collect()
 }
 
 impl Default for Membership {

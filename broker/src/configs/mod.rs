@@ -44,15 +44,15 @@ pub use broker::settings;
 pub(crate) use broker::{of_broker, set, set_for};
 pub(crate) use change::{Change, Stored, change};
 pub(crate) use changed::{
-    add_changed, changed_setting, holds_after_a_start, holds_on_a_member, tell_of_unserved,
+    CORDONED, add_changed, changed_setting, holds_after_a_start, holds_at_once, is_of_store,
+    limits_connections, tell_of_unserved,
 };
 pub(crate) use defaults::Defaults;
 pub(crate) use dynamic::Dynamic;
 pub(crate) use group::{OfGroups, Values};
 pub(crate) use group_rules::{Assignor, MigrationPolicy, StreamsRules};
 pub(crate) use kept::{Remembered, Start};
-pub(crate) use membership::Membership;
-#[cfg(test)]
+pub(crate) use membership::{Membership, cordoned};
 pub(crate) use options::ConnectionLimits;
 pub use options::Options;
 pub(crate) use provided::Provided;

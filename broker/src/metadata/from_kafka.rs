@@ -74,10 +74,13 @@ impl Takeover {
         let changed = match &cluster {
             Some(cluster) => {
                 let changed = cluster.image().policies.of_broker(id);
-                configs::tell_of_unserved(options, changed, configs::holds_after_a_start);
+                let holds = |name: &str| {
+                    configs::holds_at_once(options, name) || configs::holds_after_a_start(name)
+                };
+                configs::tell_of_unserved(options, changed, holds);
                 changed.map(|(_, values)| {
                     let mut values = values.clone();
-                    values.retain(|name, _| configs::holds_after_a_start(name));
+                    values.retain(|name, _| holds(name));
                     values
                 })
             }
@@ -86,10 +89,10 @@ impl Takeover {
         Ok(Takeover { files, cluster, is_new, changed })
     }
 
-    /// Puts the dynamic settings into the options that are no defaults of topics. Kafka passes over a value that it cannot read.
+    /// Puts the dynamic settings into the options that hold only from a start on. Kafka passes over a value that it cannot read.
     pub(crate) fn change(&self, options: &mut Options) {
         let all = self.changed.iter().rev().flatten();
-        for (name, value) in all.filter(|(name, _)| !Defaults::has(name)) {
+        for (name, value) in all.filter(|(name, _)| configs::holds_after_a_start(name)) {
             if let Some(Err(why)) = configs::set(options, name, value) {
                 tracing::warn!(
                     setting = name,

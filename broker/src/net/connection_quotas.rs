@@ -12,6 +12,7 @@ use super::outbox::Mail;
 use super::rate::Rate;
 use super::{Loops, Outbox};
 use crate::collections::HashMap;
+use crate::configs::ConnectionLimits;
 use crate::sync::Mutex;
 use crate::{Error, Listener, Options};
 use std::net::{IpAddr, ToSocketAddrs};
@@ -23,19 +24,51 @@ const SHARE_OF_BROKERS: usize = 8;
 const OF_BROKERS_MAX: usize = 1_024;
 
 pub(crate) struct ConnectionQuotas {
-    all_max: usize,
     /// The index of the listener whose connections are limited only by the descriptors.
     exempt: Option<usize>,
     descriptors: usize,
-    of_address_max: usize,
-    /// Addresses with a limit of their own.
-    overrides: HashMap<IpAddr, usize>,
     counts: Mutex<ConnectionCounts>,
     /// The event loops. The first of them accepts connections.
     loops: Vec<Arc<Outbox>>,
 }
 
+/// The limits of some options, with their hosts looked up.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub(crate) struct Limits {
+    all: ConnectionLimits,
+    of_listeners: Vec<ConnectionLimits>,
+    of_address_max: usize,
+    /// Addresses with a limit of their own.
+    overrides: HashMap<IpAddr, usize>,
+}
+
+impl Limits {
+    pub(crate) fn of(options: &Options) -> Result<Limits, String> {
+        let hosts = &options.connections_of_hosts_max;
+        if options.connections_of_address_max == 0 && hosts.is_empty() {
+            return Err(
+                "max.connections.per.ip=0 lets nobody in without max.connections.per.ip.overrides"
+                    .into(),
+            );
+        }
+        let overrides = hosts.iter().map(|(host, max)| Ok((address_of(host)?, *max)));
+        let of_listener =
+            |listener| options.limits_of_listeners.get(&listener).copied().unwrap_or_default();
+        Ok(Limits {
+            all: ConnectionLimits {
+                connections_max: options.connections_max,
+                rate_max: options.connections_rate_max,
+            },
+            of_listeners: (0..options.listeners().len()).map(of_listener).collect(),
+            of_address_max: options.connections_of_address_max,
+            overrides: overrides.collect::<Result<_, String>>()?,
+        })
+    }
+}
+
+#[derive(Default)]
 struct ConnectionCounts {
+    limits: Limits,
     all: usize,
     of_addresses: HashMap<IpAddr, usize>,
     rate: Option<Rate>,
@@ -47,6 +80,7 @@ struct ConnectionCounts {
 }
 
 /// The clients of one listener.
+#[derive(Default)]
 struct ListenerQuota {
     count: usize,
     max: usize,
@@ -79,39 +113,31 @@ impl ConnectionQuotas {
         descriptors: usize,
         loops: &Loops,
     ) -> Result<Arc<ConnectionQuotas>, Error> {
-        let hosts = &options.connections_of_hosts_max;
-        if options.connections_of_address_max == 0 && hosts.is_empty() {
-            let why =
-                "max.connections.per.ip=0 lets nobody in without max.connections.per.ip.overrides";
-            return Err(Error::Setting(why.into()));
+        let (exempt, loops) = (exempt_listener(options), loops.outboxes.clone());
+        let quotas = ConnectionQuotas { exempt, descriptors, counts: Mutex::default(), loops };
+        quotas.limit(Limits::of(options).map_err(Error::Setting)?);
+        Ok(Arc::new(quotas))
+    }
+
+    /// From now on these limits hold for new connections. Those that are open stay.
+    pub(crate) fn limit(&self, limits: Limits) {
+        let mut counts = self.counts.lock();
+        if counts.limits == limits {
+            return;
         }
-        let overrides = hosts.iter().map(|(host, max)| Ok((address_of(host)?, *max)));
-        let overrides: Result<_, String> = overrides.collect();
         let now = Instant::now();
         let rate = |max: usize| u32::try_from(max).ok().map(|max| Rate::new(max, now));
-        let of_listeners = (0..options.listeners().len()).map(|listener| {
-            let limits = options.limits_of_listeners.get(&listener).copied().unwrap_or_default();
-            ListenerQuota { count: 0, max: limits.connections_max, rate: rate(limits.rate_max) }
-        });
-        let counts = ConnectionCounts {
-            all: 0,
-            of_addresses: HashMap::default(),
-            rate: rate(options.connections_rate_max),
-            of_listeners: of_listeners.collect(),
-            is_open: false,
-            is_awaited: false,
-        };
-        let exempt = exempt_listener(options);
-        let of_brokers = exempt.map_or(0, |_| (descriptors / SHARE_OF_BROKERS).min(OF_BROKERS_MAX));
-        Ok(Arc::new(ConnectionQuotas {
-            all_max: options.connections_max.min(descriptors - of_brokers),
-            exempt,
-            descriptors,
-            of_address_max: options.connections_of_address_max,
-            overrides: overrides.map_err(Error::Setting)?,
-            counts: Mutex::new(counts),
-            loops: loops.outboxes.clone(),
-        }))
+        counts.rate = rate(limits.all.rate_max);
+        counts.of_listeners.resize_with(limits.of_listeners.len(), ListenerQuota::default);
+        for (own, limits) in counts.of_listeners.iter_mut().zip(&limits.of_listeners) {
+            (own.max, own.rate) = (limits.connections_max, rate(limits.rate_max));
+        }
+        counts.limits = limits;
+        let is_open = counts.is_open;
+        drop(counts);
+        if is_open {
+            self.wake_acceptor();
+        }
     }
 
     /// Lets clients in. Until now they have waited: a member of a cluster would have told them that their topics do not exist.
@@ -134,7 +160,10 @@ impl ConnectionQuotas {
         }
         let own = counts.of_listeners.get(listener);
         let is_exempt = self.exempt == Some(listener);
-        let all_max = if is_exempt { self.descriptors } else { self.all_max };
+        let of_brokers =
+            self.exempt.map_or(0, |_| (self.descriptors / SHARE_OF_BROKERS).min(OF_BROKERS_MAX));
+        let of_clients = counts.limits.all.connections_max.min(self.descriptors - of_brokers);
+        let all_max = if is_exempt { self.descriptors } else { of_clients };
         let limits = [(counts.all, all_max), own.map_or((0, 1), |own| (own.count, own.max))];
         if let Some((_, max)) = limits.into_iter().find(|(count, max)| count >= max) {
             counts.is_awaited = true;
@@ -155,8 +184,9 @@ impl ConnectionQuotas {
     ) -> Result<ConnectionPermit, usize> {
         // An IPv4 client of a listener for both has an address of IPv6.
         let address = address.to_canonical();
-        let max = self.overrides.get(&address).copied().unwrap_or(self.of_address_max);
         let mut counts = self.counts.lock();
+        let max =
+            counts.limits.overrides.get(&address).copied().unwrap_or(counts.limits.of_address_max);
         if self.exempt != Some(listener) {
             counts.rate.iter_mut().for_each(|rate| rate.count(now));
         }
@@ -217,7 +247,7 @@ impl Drop for ConnectionPermit {
 mod tests {
     use super::super::ResponseMemory;
     use super::*;
-    use crate::configs::{ConnectionLimits, Membership};
+    use crate::configs::Membership;
 
     fn quotas(set: impl FnOnce(&mut Options)) -> Result<Arc<ConnectionQuotas>, Error> {
         let mut options = Options::new("");

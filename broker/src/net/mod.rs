@@ -35,7 +35,7 @@ mod stream;
 mod traffic;
 
 pub(crate) use client::Client;
-pub(crate) use connection_quotas::ConnectionQuotas;
+pub(crate) use connection_quotas::{ConnectionQuotas, Limits};
 pub(crate) use event_loop::{EventLoop, Shared};
 pub(crate) use handler::Handler;
 pub(crate) use loops::Loops;

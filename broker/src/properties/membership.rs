@@ -7,9 +7,9 @@ use super::Given;
 use super::listeners::{self, list, protocol};
 use super::roles::{self, Role};
 use crate::Options;
-use crate::configs::Membership;
+use crate::configs::{Membership, cordoned};
 use crate::security::{Outgoing, of_one_listener};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -64,8 +64,7 @@ pub(super) fn apply(given: &Given, options: &mut Options) -> Result<bool, String
     let protocol = listeners::protocol(given, &name)?;
     membership.to_brokers = Outgoing::new(given, &name, MECHANISM_OF_BROKERS, protocol)?;
     membership.broker_listener = name;
-    let dirs: Vec<&PathBuf> = std::iter::once(&options.dir).chain(&more_dirs).collect();
-    membership.cordoned = cordoned(text("cordoned.log.dirs"), &dirs)?;
+    membership.cordoned = cordoned(text("cordoned.log.dirs"), &options.dir, &more_dirs)?;
     membership.more_dirs = more_dirs;
     let rack = text("broker.rack").trim();
     membership.rack = (!rack.is_empty()).then(|| rack.to_owned());
@@ -110,17 +109,6 @@ fn selects_by_rack(given: &Given) -> bool {
 fn listener_of(given: &Given) -> &str {
     let names = given.get("controller.listener.names").map_or("", String::as_str);
     list(names).next().unwrap_or("CONTROLLER")
-}
-
-/// The places of the directories that a list names.
-fn cordoned(named: &str, dirs: &[&PathBuf]) -> Result<Vec<usize>, String> {
-    if list(named).any(|one| one == "*") {
-        return Ok((0..dirs.len()).collect());
-    }
-    let place = |one| dirs.iter().position(|dir| *dir == Path::new(one));
-    list(named)
-        .map(|one| place(one).ok_or_else(|| format!("cordoned.log.dirs: log.dirs has no {one}")))
-        .collect()
 }
 
 fn controllers(given: &Given) -> Result<Vec<(String, u16)>, String> {

@@ -9,6 +9,7 @@ use super::options::{GSSAPI, OAUTHBEARER};
 use super::tls_reload::TlsFiles;
 use super::{Mechanism, Principal, SecurityOptions};
 use crate::{Error, Listener};
+use rustls::ServerConfig;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +62,7 @@ pub(crate) struct ListenerSecurity {
     /// Whether clients have to log in with a password.
     pub(super) sasl: bool,
     /// What connections are encrypted with, if they are.
-    pub(crate) tls: Option<TlsFiles>,
+    pub(crate) tls: Option<TlsFiles<ServerConfig>>,
     /// What clients may log in by.
     pub(crate) mechanisms: Vec<Sasl>,
     /// Checks the tokens of OAUTHBEARER, if that is among them.
@@ -93,7 +94,7 @@ impl ListenerSecurity {
         }
         Ok(ListenerSecurity {
             sasl: listener.sasl,
-            tls: listener.tls.then(|| TlsFiles::open(options)).transpose()?,
+            tls: listener.tls.then(|| TlsFiles::open(options, super::tls::config)).transpose()?,
             mechanisms,
             tokens,
             failure_delay: more.failure_delay.unwrap_or(FAILURE_DELAY),

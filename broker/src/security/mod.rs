@@ -53,7 +53,7 @@ pub(crate) use principal::Principal;
 pub(crate) use quotas::{CLIENT_ID, Direction, Entity, IP, Quotas, USER, Values};
 pub(crate) use settings::{of_one_listener, without_mechanism};
 pub(crate) use subject::is_former_spelling;
-pub(crate) use tls_reload::TlsFiles;
+pub(crate) use tls_reload::{StoreSettings, TlsFiles};
 
 use crate::jobs::Jobs;
 use crate::threads::Threads;

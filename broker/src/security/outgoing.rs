@@ -5,7 +5,7 @@
 
 use super::jaas::login;
 use super::options::Secret;
-use super::{Mechanism, SecurityOptions, of_one_listener, tls};
+use super::{Mechanism, SecurityOptions, TlsFiles, of_one_listener, tls};
 use crate::Error;
 use rustls::ClientConfig;
 use std::collections::BTreeMap;
@@ -14,6 +14,7 @@ use std::sync::Arc;
 /// What the settings say of connections to one listener of other nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outgoing {
+    pub(crate) listener: String,
     tls: bool,
     /// Certificates and keys, and which versions of TLS there are.
     options: SecurityOptions,
@@ -47,7 +48,8 @@ impl Outgoing {
         let all: BTreeMap<&str, &String> = all.collect();
         let names = all.get("ssl.endpoint.identification.algorithm");
         let checks_names = names.is_none_or(|algorithm| !algorithm.trim().is_empty());
-        let mut outgoing = Outgoing { tls, checks_names, ..Outgoing::default() };
+        let mut outgoing =
+            Outgoing { listener: listener.to_owned(), tls, checks_names, ..Outgoing::default() };
         for (name, value) in all.iter().filter(|(name, _)| name.starts_with("ssl.")) {
             outgoing.options.set(name, value).transpose()?;
         }
@@ -69,8 +71,12 @@ impl Outgoing {
     ///
     /// # Errors
     /// If certificates or keys cannot be used.
-    pub(crate) fn tls(&self) -> Result<Option<Arc<ClientConfig>>, Error> {
-        self.tls.then(|| tls::config_of_client(&self.options, self.checks_names)).transpose()
+    pub(crate) fn tls(&self) -> Result<Option<Arc<TlsFiles<ClientConfig>>>, Error> {
+        let build: fn(&SecurityOptions) -> _ = match self.checks_names {
+            true => |options| tls::config_of_client(options, true),
+            false => |options| tls::config_of_client(options, false),
+        };
+        self.tls.then(|| TlsFiles::open(&self.options, build).map(Arc::new)).transpose()
     }
 }
 

@@ -1,62 +1,110 @@
-//! Reloads a listener's certificates when their files change, so that a new certificate needs no restart. In Kafka this is
+//! Reloads certificates when their files or their settings change, so that a new certificate needs no restart. In Kafka this is
 //! `SslFactory.reconfigure`.
 
 #![forbid(unsafe_code)]
 
-use super::{SecurityOptions, tls};
+use super::SecurityOptions;
+use super::options::Secret;
 use crate::Error;
 use crate::store::{Stamp, stamp};
-use crate::sync::RwLock;
-use rustls::ServerConfig;
+use crate::sync::Mutex;
+use arc_swap::ArcSwap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// Dynamic settings of stores, by their names without the listener's prefix.
+pub(crate) type StoreSettings = BTreeMap<String, String>;
+
+/// The TLS configuration of a listener, or of connections to other nodes.
 #[derive(Debug)]
-pub(crate) struct TlsFiles {
+pub(crate) struct TlsFiles<C> {
+    /// As the broker was started.
     options: SecurityOptions,
-    loaded: RwLock<LoadedTls>,
+    build: fn(&SecurityOptions) -> Result<Arc<C>, Error>,
+    config: ArcSwap<C>,
+    /// It is locked while the files are read.
+    loaded: Mutex<LoadedTls>,
 }
 
 #[derive(Debug)]
 struct LoadedTls {
+    changed: Secret<StoreSettings>,
     /// The stamps of the files when they were last read.
     stamps: Vec<Stamp>,
-    config: Arc<ServerConfig>,
+    /// Whether the configuration is of those settings and files.
+    is_current: bool,
 }
 
-impl TlsFiles {
+impl<C> TlsFiles<C> {
     /// # Errors
     /// If certificates or keys cannot be used.
-    pub(super) fn open(options: &SecurityOptions) -> Result<TlsFiles, Error> {
+    pub(super) fn open(
+        options: &SecurityOptions,
+        build: fn(&SecurityOptions) -> Result<Arc<C>, Error>,
+    ) -> Result<TlsFiles<C>, Error> {
         // First the stamps: a file that changes meanwhile is read again later.
-        let stamps = stamps(options);
-        let loaded = RwLock::new(LoadedTls { stamps, config: tls::config(options)? });
-        Ok(TlsFiles { options: options.clone(), loaded })
+        let loaded =
+            LoadedTls { changed: Secret::default(), stamps: stamps(options), is_current: true };
+        let config = ArcSwap::new(build(options)?);
+        Ok(TlsFiles { options: options.clone(), build, config, loaded: Mutex::new(loaded) })
     }
 
     /// What a new connection is encrypted with.
-    pub(crate) fn config(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.loaded.read().config)
+    pub(crate) fn config(&self) -> Arc<C> {
+        self.config.load_full()
     }
 
-    /// Reads the files if they have changed. What was read before holds while they cannot be used, such as when only the certificate has
-    /// been replaced, and not its key.
-    pub(crate) fn reload(&self) {
-        let stamps = stamps(&self.options);
-        if self.loaded.read().stamps == stamps {
-            return;
+    /// False while old certificates hold, because the new ones cannot be used.
+    pub(crate) fn is_current(&self) -> bool {
+        self.loaded.lock().is_current
+    }
+
+    /// Whether the stores can be used with these settings.
+    pub(crate) fn check(&self, changed: &StoreSettings) -> Result<(), Error> {
+        (self.build)(&self.options_with(changed)).map(drop)
+    }
+
+    /// From now on these settings go before those that the broker was started with.
+    pub(crate) fn change(&self, changed: StoreSettings) {
+        let mut loaded = self.loaded.lock();
+        if loaded.changed.0 != changed {
+            loaded.changed.0 = changed;
+            self.read(&mut loaded);
         }
-        let read = tls::config(&self.options);
-        let mut loaded = self.loaded.write();
-        loaded.stamps = stamps;
+    }
+
+    /// Reads the files if they have changed, or in any case.
+    pub(crate) fn reload(&self, is_forced: bool) {
+        let mut loaded = self.loaded.lock();
+        if is_forced || loaded.stamps != stamps(&self.options_with(&loaded.changed.0)) {
+            self.read(&mut loaded);
+        }
+    }
+
+    /// What was read before holds while the files cannot be used, such as when only the certificate has been replaced, and not its key.
+    fn read(&self, loaded: &mut LoadedTls) {
+        let options = self.options_with(&loaded.changed.0);
+        loaded.stamps = stamps(&options);
+        let read = (self.build)(&options);
+        loaded.is_current = read.is_ok();
         match read {
             Ok(config) => {
-                loaded.config = config;
-                tracing::info!("certificates have changed: new connections use the new ones");
+                self.config.store(config);
+                tracing::info!("certificates are reloaded: new connections use the new ones");
             }
             Err(error) => {
                 tracing::warn!(%error, "certificates have changed and cannot be used: new connections use the old ones");
             }
         }
+    }
+
+    fn options_with(&self, changed: &StoreSettings) -> SecurityOptions {
+        let mut options = self.options.clone();
+        for (name, value) in changed {
+            // The setting of a store takes any text.
+            options.set(name, value);
+        }
+        options
     }
 }
 
@@ -82,10 +130,10 @@ mod tests {
         put(include_bytes!("../../tests/certificates/server.pem"));
         let mut options = SecurityOptions::default();
         options.tls_certificate = Some(file.clone());
-        let files = TlsFiles::open(&options).unwrap();
+        let files = TlsFiles::open(&options, super::super::tls::config).unwrap();
         let is_new = || {
             let before = files.config();
-            files.reload();
+            files.reload(false);
             !Arc::ptr_eq(&before, &files.config())
         };
         assert!(!is_new());

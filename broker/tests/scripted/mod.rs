@@ -51,6 +51,8 @@ pub(crate) struct State {
     pub(crate) accepts_isr: bool,
     /// Whether each forwarded request gets an error. Otherwise only IncrementalAlterConfigs may come.
     pub(crate) refuses_envelopes: bool,
+    /// The last heartbeat has named a cordoned directory.
+    pub(crate) is_cordoned: bool,
     broker_epoch: i64,
     is_unfenced: bool,
     /// The partition epoch of partition 0 of each topic.
@@ -247,6 +249,7 @@ impl State {
 
     fn register(&mut self, request: &BrokerRegistrationRequest) -> BrokerRegistrationResponse {
         let listener = &request.listeners[0];
+        self.is_unfenced = false;
         (self.port, self.broker_epoch) = (Some(listener.port), self.log.len().try_into().unwrap());
         let endpoint = BrokerEndpoint::default()
             .with_name(listener.name.clone())
@@ -261,6 +264,7 @@ impl State {
     }
 
     fn heartbeat(&mut self, request: &BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
+        self.is_cordoned = request.cordoned_log_dirs.as_ref().is_some_and(|dirs| !dirs.is_empty());
         if !request.want_fence && !self.is_unfenced {
             self.fenced_heartbeats = self.fenced_heartbeats.saturating_sub(1);
             self.is_unfenced = self.fenced_heartbeats == 0;

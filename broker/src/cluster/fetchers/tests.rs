@@ -101,7 +101,7 @@ fn a_replica_copies_what_its_leader_has() {
     let engine = Arc::new(Engine::open(config).unwrap());
     let defaults = Options::new("").topic_defaults;
     let replicas = Replicas::new(
-        vec![Dir::new(node().directory, &engine, false)],
+        vec![Dir::new(node().directory, &engine, Arc::default())],
         &node(),
         42,
         &image,

@@ -157,7 +157,7 @@ impl Broker {
         loader.records(&all, 1, 1).unwrap();
         loader.publish();
 
-        let (dirs, end) = (vec![Dir::new(HERE, &open(dir), false)], Shutdown::default());
+        let (dirs, end) = (vec![Dir::new(HERE, &open(dir), Arc::default())], Shutdown::default());
         let last_run = LastRun::recover(&dirs, &node(), &end).unwrap();
         dirs[0].engine.join_cluster(&node().cluster, 3, 42).unwrap();
         let defaults = Options::new("").topic_defaults;
@@ -493,7 +493,7 @@ fn a_follower_that_cannot_go_on_says_why() {
 fn a_directory_that_has_left_its_cluster_does_not_join_it_again() {
     let dir = stopped();
     Engine::open_with(EngineOptions::new(dir.path()).leave_cluster(true)).unwrap().close().unwrap();
-    let dirs = [Dir::new(HERE, &open(dir.path()), false)];
+    let dirs = [Dir::new(HERE, &open(dir.path()), Arc::default())];
     let refused = LastRun::recover(&dirs, &node(), &Shutdown::default()).err().unwrap().to_string();
     assert!(refused.contains("has left this cluster"), "{refused}");
     let other = Node { cluster: "other".to_owned(), ..Node::clone(&node()) };
@@ -503,7 +503,7 @@ fn a_directory_that_has_left_its_cluster_does_not_join_it_again() {
 #[test]
 fn a_note_of_incomplete_replicas_that_cannot_be_looked_at_is_not_taken_for_absent() {
     let dir = stopped();
-    let dirs = [Dir::new(HERE, &open(dir.path()), false)];
+    let dirs = [Dir::new(HERE, &open(dir.path()), Arc::default())];
     let note = dir.path().join("loglane-incomplete");
     // A look at a link to itself fails with ELOOP, for root too.
     std::os::unix::fs::symlink(&note, &note).unwrap();

@@ -118,7 +118,7 @@ impl<'a> Logs<'a> {
         }
         let mut dirs = self.dirs.to_vec();
         dirs.sort_by_key(|dir| {
-            (named != Some(dir.id), dir.is_cordoned, self.counts.get(&dir.id).copied())
+            (named != Some(dir.id), dir.is_cordoned(), self.counts.get(&dir.id).copied())
         });
         for dir in &dirs {
             match dir.engine.partition(&topic.name, number) {

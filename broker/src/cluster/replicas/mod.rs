@@ -126,7 +126,7 @@ impl Replicas {
         image: &Arc<Published>,
         disk: &Arc<Pool>,
     ) -> Arc<Replicas> {
-        let dirs = vec![Dir::new(Uuid::nil(), engine, false)];
+        let dirs = vec![Dir::new(Uuid::nil(), engine, Arc::default())];
         Arc::new(Replicas {
             is_sole: true,
             ..Replicas::empty(dirs, (BrokerId(id), 0), image, disk)

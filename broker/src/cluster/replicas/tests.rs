@@ -45,7 +45,7 @@ fn cluster() -> Cluster {
         with_deadlines: Default::default(),
     };
     let (name, id) = (TopicName("t".to_owned().into()), log.topic_id().unwrap());
-    let home = Dir::new(id, &Arc::new(engine), false);
+    let home = Dir::new(id, &Arc::new(engine), Arc::default());
     let replica = Arc::new(Replica::new(name, id, 0, log, home, &Arc::new(context)));
     Cluster { replica, asked, _dir: dir }
 }

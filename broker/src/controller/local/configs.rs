@@ -75,7 +75,7 @@ fn alter_topic(
     change.and_then(|change| controller.store.configure(topic, &change)).map_err(described)
 }
 
-/// Defaults of topics change at once. Other dynamic settings come from Kafka, and can only be deleted, which holds from the next start on.
+/// A setting that holds only from a start on comes from Kafka, and can only be deleted.
 fn alter_broker(
     controller: &LocalController,
     wanted: &ResourceChanges<'_>,
@@ -84,12 +84,6 @@ fn alter_broker(
 ) -> Altered {
     let (options, level, changes) =
         (&controller.options, wanted.level(controller.options.node_id)?, wanted.changes()?);
-    let fixed =
-        changes.iter().filter(|(name, change)| *change != Change::Delete && !Defaults::has(name));
-    let fixed: Vec<&str> = fixed.map(|(name, _)| *name).collect();
-    if !fixed.is_empty() {
-        return refuse(format!("Cannot update these configs dynamically: [{}]", fixed.join(", ")));
-    }
     let mut remembered = Remembered::read(&options.dir).map_err(not_stored)?;
     let values =
         Dynamic { options, changed: remembered.changed() }.change(level, &changes, is_whole)?;
@@ -97,6 +91,7 @@ fn alter_broker(
         let set = values.get(*name).and_then(|value| Defaults::default().set(name, value));
         set.transpose().or_else(refuse)?;
     }
+    controller.reconfiguration.check(remembered.changed(), level, &values)?;
     if validate_only {
         return Ok(());
     }
@@ -105,6 +100,7 @@ fn alter_broker(
         _ => remembered.of_all_brokers = values,
     }
     remembered.write(&options.dir).map_err(not_stored)?;
+    controller.reconfiguration.apply(remembered.changed());
     controller.store.change_defaults(remembered.changed()).map_err(described)
 }
 

@@ -23,6 +23,7 @@ use crate::error::{Refused, Unreadable, code_of, described};
 use crate::internal;
 use crate::jobs::Jobs;
 use crate::net::Responder;
+use crate::reconfiguration::Reconfiguration;
 use crate::security::{Access, Operation, Security};
 use crate::sync::Mutex;
 use crate::topics::{Topic, Topics};
@@ -43,6 +44,7 @@ type Listener = Box<dyn Fn(&TopicName) + Send + Sync>;
 
 pub(crate) struct LocalController {
     options: Options,
+    reconfiguration: Arc<Reconfiguration>,
     engine: Arc<Engine>,
     topics: Topics,
     store: TopicStore,
@@ -60,7 +62,7 @@ pub(crate) struct LocalController {
 impl LocalController {
     /// Publishes the image of a cluster that has this broker and the topics of its directory. `defaults` are those of topics.
     pub(crate) fn open(
-        (options, defaults): (&Options, Defaults),
+        (options, reconfiguration, defaults): (&Options, &Arc<Reconfiguration>, Defaults),
         endpoints: &[Arc<Endpoint>],
         (engine, topics, replicas): (&Arc<Engine>, &Topics, &Arc<Replicas>),
         (security, group_settings): (&Arc<Security>, &Arc<OfGroups>),
@@ -71,6 +73,7 @@ impl LocalController {
         topics.0.change(|image| *image = Image::of_one_broker(id, endpoints, &FEATURES));
         Ok(Arc::new(LocalController {
             options: options.clone(),
+            reconfiguration: Arc::clone(reconfiguration),
             engine: Arc::clone(engine),
             topics: topics.clone(),
             store: TopicStore::open(engine, id, &topics.0, replicas, defaults)?,

@@ -10,12 +10,14 @@ use super::altering::{Altering, ResourceChanges, check_all};
 use super::{Controller, Envelope, Requester};
 use crate::Options;
 use crate::cluster::{ClusterBroker, FEATURES};
-use crate::configs::resource::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::configs::resource::{BROKER, CLIENT_METRICS, GROUP, TOPIC, check_access};
 use crate::configs::{Dynamic, Setting, Values, of_clusters_topic};
 use crate::error::{Refused, Unreadable};
 use crate::internal::is_internal;
 use crate::jobs::Jobs;
 use crate::net::Responder;
+use crate::reconfiguration::Reconfiguration;
+use crate::security::{Access, Operation};
 use crate::topics::Topic;
 use auto_topic_creation::{InFlight, with_defaults};
 use loglane_protocol::messages::create_topics_request::CreatableTopic;
@@ -28,6 +30,7 @@ use std::sync::Arc;
 pub(crate) struct RemoteController {
     member: Arc<ClusterBroker>,
     options: Options,
+    reconfiguration: Arc<Reconfiguration>,
     jobs: Arc<Jobs>,
     in_flight: InFlight,
 }
@@ -35,11 +38,17 @@ pub(crate) struct RemoteController {
 impl RemoteController {
     pub(crate) fn new(
         member: &Arc<ClusterBroker>,
-        options: &Options,
+        (options, reconfiguration): (&Options, &Arc<Reconfiguration>),
         jobs: &Arc<Jobs>,
     ) -> RemoteController {
         let (member, options, jobs) = (Arc::clone(member), options.clone(), Arc::clone(jobs));
-        RemoteController { member, options, jobs, in_flight: InFlight::default() }
+        RemoteController {
+            member,
+            options,
+            reconfiguration: Arc::clone(reconfiguration),
+            jobs,
+            in_flight: InFlight::default(),
+        }
     }
 
     fn forward(&self, request: Envelope, answer: Responder) {
@@ -57,7 +66,9 @@ impl RemoteController {
     ) -> Result<(), Unreadable> {
         let asked = request.read::<R>()?;
         Arc::clone(&self.jobs).run(move || {
-            let checked = check_all(&asked.wanted(), |wanted| self.check(wanted, R::IS_WHOLE));
+            let checked = check_all(&asked.wanted(), |wanted| {
+                self.check(&request.access, wanted, R::IS_WHOLE)
+            });
             if checked.iter().all(Result::is_ok) {
                 return self.forward(request, answer);
             }
@@ -84,16 +95,23 @@ impl RemoteController {
         Ok(())
     }
 
-    fn check(&self, wanted: &ResourceChanges<'_>, is_whole: bool) -> Result<(), Refused> {
+    fn check(
+        &self,
+        access: &Access,
+        wanted: &ResourceChanges<'_>,
+        is_whole: bool,
+    ) -> Result<(), Refused> {
         match wanted.kind {
             TOPIC | GROUP | CLIENT_METRICS => Ok(()),
             BROKER => {
+                // The check opens files, which not everybody may have the broker do.
+                check_access(access, Operation::AlterConfigs, BROKER, wanted.name)?;
                 let (options, image) = (&self.options, self.member.image());
-                let dynamic =
-                    Dynamic { options, changed: image.policies.of_broker(options.node_id) };
-                dynamic
-                    .change(wanted.level(options.node_id)?, &wanted.changes()?, is_whole)
-                    .map(drop)
+                let (level, changed) =
+                    (wanted.level(options.node_id)?, image.policies.of_broker(options.node_id));
+                let values =
+                    Dynamic { options, changed }.change(level, &wanted.changes()?, is_whole)?;
+                self.reconfiguration.check(changed, level, &values)
             }
             _ => wanted.refuse_kind(),
         }

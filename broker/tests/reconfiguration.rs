@@ -1,0 +1,125 @@
+//! Dynamic settings hold while the broker runs and after a restart, or are refused: on a single broker, and on a member of a cluster.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "these tests use real time, threads and sockets"
+)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a test that meets the unexpected should panic"
+)]
+
+mod client;
+mod scripted;
+#[path = "client/settings.rs"]
+mod settings;
+mod tls;
+
+use client::{Client, until};
+use loglane_broker::{Options, Properties, Server};
+use scripted::Controller;
+use settings::BROKER;
+use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use tls::{certificate, connect};
+
+const INVALID_REQUEST: i16 = 42;
+
+fn is_served<S: Read + Write>(mut client: Client<S>) -> bool {
+    let api_versions = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
+    matches!(
+        client.socket.write_all(&api_versions).and_then(|()| client.socket.read(&mut [0])),
+        Ok(1)
+    )
+}
+
+/// Runs a test on a single broker and on a member. It gets what starts the broker, again and again on one directory.
+fn on_both(test: impl Fn(&dyn Fn() -> Server, &Path)) {
+    let file = format!(
+        "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0\nssl.client.auth=required\nssl.keystore.location={}\nssl.truststore.location={}\n",
+        certificate("server.pem").display(),
+        certificate("ca.pem").display()
+    );
+    for controller in [None, Some(Controller::start())] {
+        let dir = tempfile::tempdir().unwrap();
+        let of_member = controller.as_ref().map_or(String::new(), |one| one.format(dir.path()));
+        let start = || {
+            let (mut properties, mut options) = (Properties::default(), Options::new(dir.path()));
+            properties.read(format!("{of_member}{file}").as_bytes()).unwrap();
+            properties.apply(&mut options).unwrap();
+            Server::start(options).unwrap()
+        };
+        test(&start, dir.path());
+    }
+}
+
+#[test]
+fn another_truststore_keeps_the_old_authority_out() {
+    on_both(|start, dir| {
+        const NAME: &str = "listener.name.ssl.ssl.truststore.location";
+        let who = |server: &Server| {
+            ["client.pem", "self-signed.pem"]
+                .map(|shows| is_served(connect(server.listeners()[1].0, Some(shows))))
+        };
+        let set = |server: &Server, name, file: Option<&str>| {
+            let path = file.map(certificate);
+            Client::new(server).alter(
+                BROKER,
+                "1",
+                &[(name, path.as_ref().and_then(|path| path.to_str()))],
+            )
+        };
+        let server = start();
+        assert_eq!(who(&server), [true, false]);
+        assert_eq!(set(&server, NAME, Some("missing.pem")), INVALID_REQUEST);
+        assert_eq!(
+            set(&server, "listener.name.sl.ssl.truststore.location", Some("ca.pem")),
+            INVALID_REQUEST
+        );
+        assert_eq!(set(&server, NAME, Some("self-signed.pem")), 0);
+        until("the new truststore holds", || who(&server) == [false, true]);
+        let kept = dir.join("loglane-defaults.json");
+        let is_private = kept.metadata().unwrap().permissions().mode() & 0o077 == 0;
+        assert!(is_private || !std::fs::read_to_string(kept).unwrap().contains(NAME));
+        server.stop().unwrap();
+
+        let server = start();
+        assert_eq!(who(&server), [false, true]);
+        assert_eq!(set(&server, NAME, None), 0);
+        until("the file holds again", || who(&server) == [true, false]);
+        server.stop().unwrap();
+    });
+}
+
+#[test]
+fn limits_of_connections_change_and_what_is_not_served_is_refused() {
+    on_both(|start, _| {
+        let server = start();
+        let mut admin = Client::new(&server);
+        const NAME: &str = "max.connections.per.ip.overrides";
+        assert_eq!(admin.alter(BROKER, "", &[(NAME, Some("127.0.0.1:1"))]), 0);
+        until("a second client is kept out", || !is_served(Client::new(&server)));
+        assert_eq!(admin.alter(BROKER, "", &[(NAME, None)]), 0);
+        until("it gets in again", || is_served(Client::new(&server)));
+        for (name, value) in
+            [("num.io.threads", "16"), ("listener.name.ssl.ssl.client.auth", "none")]
+        {
+            assert_eq!(admin.alter(BROKER, "1", &[(name, Some(value))]), INVALID_REQUEST, "{name}");
+        }
+        server.stop().unwrap();
+    });
+}
+
+#[test]
+fn a_member_tells_its_controllers_of_a_cordon() {
+    let (dir, controller) = (tempfile::tempdir().unwrap(), Controller::start());
+    let options = controller.options_with(dir.path(), "broker.heartbeat.interval.ms=100");
+    let server = Server::start(options).unwrap();
+    for value in [Some("*"), None] {
+        assert_eq!(Client::new(&server).alter(BROKER, "1", &[("cordoned.log.dirs", value)]), 0);
+        until("a heartbeat tells it", || controller.state().is_cordoned == value.is_some());
+    }
+    server.stop().unwrap();
+}
