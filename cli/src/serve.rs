@@ -15,6 +15,7 @@ use sd_notify::NotifyState;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -128,7 +129,7 @@ impl Serve {
     pub(crate) fn run(self, global: &Global, out: &mut Output) -> Result<Exit, Failure> {
         end_on_panic();
         let mut options = self.options(global)?;
-        stop::listen()?;
+        let has_hung_up = stop::listen_as_service()?;
         let for_tests = directory_for_tests(&mut options)?;
         options.gives_up = Some(stop::flag());
         let dir = options.dir.clone();
@@ -146,6 +147,10 @@ impl Serve {
         }
         notify_systemd(&NotifyState::Ready);
         while !stop::requested() && server.is_running() {
+            if has_hung_up.swap(false, Ordering::Relaxed) {
+                tracing::info!("SIGHUP: reloading certificates");
+                server.reload_certificates();
+            }
             std::thread::sleep(POLL_INTERVAL);
         }
         let was_asked = stop::requested();

@@ -19,6 +19,18 @@ pub(crate) fn listen() -> Result<(), Failure> {
     register(&[SIGINT, SIGTERM, SIGHUP], true)
 }
 
+/// As [`listen`], for a service: SIGHUP does not end it, and sets the flag that this returns.
+pub(crate) fn listen_as_service() -> Result<Arc<AtomicBool>, Failure> {
+    register(&[SIGINT, SIGTERM], true)?;
+    let has_hung_up = Arc::default();
+    flag::register(SIGHUP, Arc::clone(&has_hung_up)).map_err(unhandled)?;
+    Ok(has_hung_up)
+}
+
+fn unhandled(error: io::Error) -> Failure {
+    Failure::new(format!("cannot handle signals: {error}"), "check the limits of the process")
+}
+
 /// From now on these signals only set the flag, however often they come. This is for a process that has to clean up.
 pub(crate) fn listen_to_the_end() -> Result<(), Failure> {
     register(&[SIGINT, SIGTERM, SIGHUP, SIGQUIT], false)
@@ -37,9 +49,7 @@ fn register(wanted: &[i32], second_one_ends: bool) -> Result<(), Failure> {
         Ok(())
     };
     let wanted = wanted.iter().copied().filter(|signal| *signal != SIGHUP || !ignores_hangups());
-    wanted.into_iter().try_for_each(listen_to).map_err(|e| {
-        Failure::new(format!("cannot handle signals: {e}"), "check the limits of the process")
-    })
+    wanted.into_iter().try_for_each(listen_to).map_err(unhandled)
 }
 
 /// Becomes true when a signal comes, for work that looks at it by itself.
