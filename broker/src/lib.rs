@@ -87,6 +87,7 @@ mod tools;
 mod topics;
 mod transactions;
 
+pub use configs::loggers::LogLevels;
 pub use configs::{Options, settings};
 pub use error::Error;
 

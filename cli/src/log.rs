@@ -2,16 +2,18 @@
 
 #![forbid(unsafe_code)]
 
+use loglane_broker::LogLevels;
 use std::collections::HashMap;
 use std::io::{IsTerminal, Write, stderr};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tracing::callsite::Identifier;
+use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{fmt, registry};
+use tracing_subscriber::{Registry, fmt, registry, reload};
 
 /// One place in the code may write this many lines in this time. On a full disk each request logs an error, and these
 /// lines would also fill the disk that has the log.
@@ -19,11 +21,41 @@ const LINES: u32 = 10;
 const TIME: Duration = Duration::from_secs(10);
 
 /// Writes the lines that RUST_LOG chooses, or else `default`. Commands do not log what they report themselves.
-pub(crate) fn start(default: &str) {
+pub(crate) fn start(default: &str) -> Levels {
     let chosen = std::env::var("RUST_LOG").ok().and_then(|chosen| targets(&chosen));
     let filter = chosen.unwrap_or_else(|| default.parse().unwrap_or_default());
     let lines = fmt::layer().with_writer(stderr).with_ansi(stderr().is_terminal());
+    let (filter, handle) = reload::Layer::new(filter);
     registry().with(filter).with(RateLimiter::default()).with(lines).init();
+    Levels(handle)
+}
+
+/// Changes which lines are written, while the program runs.
+#[derive(Debug)]
+pub(crate) struct Levels(reload::Handle<Targets, Registry>);
+
+impl LogLevels for Levels {
+    fn level(&self, target: &str) -> LevelFilter {
+        let levels = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
+        let lowest = self.0.with_current(|filter| {
+            levels.into_iter().find(|level| filter.would_enable(target, level))
+        });
+        lowest.ok().flatten().into()
+    }
+
+    fn set_level(&self, target: &str, level: Option<LevelFilter>) {
+        // It fails only when there is no log any more.
+        let _ = self.0.modify(|filter| {
+            let others = filter.iter().filter(|(other, _)| *other != target);
+            let others: Targets = others.map(|(other, level)| (other.to_owned(), level)).collect();
+            let default = filter.default_level().unwrap_or(LevelFilter::OFF);
+            *filter = match level {
+                Some(level) if target.is_empty() => others.with_default(level),
+                Some(level) => others.with_default(default).with_target(target, level),
+                None => others.with_default(default),
+            };
+        });
+    }
 }
 
 /// The lines that RUST_LOG chooses, or `None` if it chooses nothing or cannot be read. `Targets` takes an empty part, as behind a last
@@ -84,6 +116,18 @@ mod tests {
         let whole = targets("info,loglane=debug").unwrap();
         assert_eq!(targets(",info,,loglane=debug, ,"), Some(whole));
         assert_eq!((targets(""), targets(", ,")), (None, None));
+    }
+
+    #[test]
+    fn a_target_gets_a_level_of_its_own_and_that_of_its_parent_again() {
+        let (_filter, handle) = reload::Layer::new(targets("warn,a=info").unwrap());
+        let levels = Levels(handle);
+        let all = || ["", "a", "a::b"].map(|target| levels.level(target).to_string());
+        levels.set_level("a::b", Some(LevelFilter::DEBUG));
+        assert_eq!(all(), ["warn", "info", "debug"]);
+        levels.set_level("", Some(LevelFilter::OFF));
+        levels.set_level("a::b", None);
+        assert_eq!(all(), ["off", "info", "info"]);
     }
 
     #[test]

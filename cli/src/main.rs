@@ -45,6 +45,7 @@ use output::Output;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 const EXIT_CODES: &str = "\
@@ -171,7 +172,7 @@ fn main() -> ExitCode {
     if let Command::Serve(_) = cli.command {
         allocator::keep_little();
     }
-    log::start(match cli.command {
+    let levels = log::start(match cli.command {
         // A service reports what it does only in its log.
         Command::Serve(_) => "warn,loglane_broker=info,loglane::serve=info",
         _ => "warn",
@@ -180,7 +181,7 @@ fn main() -> ExitCode {
     let mut out = Output::new(cli.global.json);
     let global = &cli.global;
     let result = match cli.command {
-        Command::Serve(command) => command.run(global, &mut out),
+        Command::Serve(command) => command.run(global, &mut out, Some(Arc::new(levels))),
         Command::Users(command) => command.run(global, &mut out),
         Command::Topics(command) => command.run(global, &mut out),
         Command::Produce(command) => command.run(global, &mut out),

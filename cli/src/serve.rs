@@ -10,11 +10,12 @@ use crate::output::Output;
 use crate::settings::pair;
 use crate::stop;
 use clap::Args;
-use loglane_broker::{Environment, Error, Listener, Options, Properties, Server};
+use loglane_broker::{Environment, Error, Listener, LogLevels, Options, Properties, Server};
 use sd_notify::NotifyState;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -126,11 +127,17 @@ fn page(text: &str) -> Result<SocketAddr, String> {
 }
 
 impl Serve {
-    pub(crate) fn run(self, global: &Global, out: &mut Output) -> Result<Exit, Failure> {
+    pub(crate) fn run(
+        self,
+        global: &Global,
+        out: &mut Output,
+        log_levels: Option<Arc<dyn LogLevels>>,
+    ) -> Result<Exit, Failure> {
         end_on_panic();
         let mut options = self.options(global)?;
         let has_hung_up = stop::listen_as_service()?;
         let for_tests = directory_for_tests(&mut options)?;
+        options.log_levels = log_levels;
         options.gives_up = Some(stop::flag());
         let dir = options.dir.clone();
         let server = start(&options, global)?;
@@ -375,7 +382,7 @@ mod tests {
             let cli =
                 Cli::parse_from(["loglane", "--dir", &dir, "serve", "--listen", "127.0.0.1:0"]);
             let Command::Serve(serve) = cli.command else { return };
-            let _ = serve.run(&cli.global, &mut Output::new(false));
+            let _ = serve.run(&cli.global, &mut Output::new(false), None);
         });
         let began = Instant::now();
         while began.elapsed() < Duration::from_secs(60) {

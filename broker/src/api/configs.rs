@@ -87,7 +87,7 @@ fn settings_of(
         }
         GROUP if name.is_empty() => refuse("Group name must not be empty".into()),
         GROUP => Ok(broker.group_settings.describe(&broker.options, name)),
-        LOGGER => Ok(Vec::new()),
+        LOGGER => Ok(configs::loggers::describe(&broker.options)),
         other => refuse(format!("Unsupported resource type: {other}")),
     }
 }

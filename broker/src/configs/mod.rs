@@ -11,6 +11,7 @@
 //! | `kafka.rs` | every setting of Kafka's brokers: type, default, range |
 //! | `dynamic.rs` | whether a change of the settings of brokers is one that Kafka takes |
 //! | `changed.rs` | what tools and the log are told of dynamic settings |
+//! | `loggers.rs` | the levels of the log |
 //! | `group_limits.rs` | the broker's limits for the settings of groups |
 //! | `group.rs` | settings of consumer groups |
 //! | `options.rs` | what the broker was started with |
@@ -32,6 +33,7 @@ mod group_limits;
 mod group_rules;
 pub(crate) mod kafka;
 mod kept;
+pub(crate) mod loggers;
 mod membership;
 mod options;
 mod provided;
@@ -93,6 +95,8 @@ pub(crate) enum Source {
     Broker = 4,
     /// Nowhere.
     Default = 5,
+    /// For a logger of the broker.
+    Logger = 6,
     /// For the metrics of clients.
     ClientMetrics = 7,
     /// For the group.

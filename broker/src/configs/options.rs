@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::loggers::LogLevels;
 use super::share::ShareRules;
 use super::{Assignor, Defaults, Membership, MigrationPolicy, Provided, StreamsRules, Values};
 use crate::{Listener, SecurityOptions};
@@ -111,6 +112,8 @@ pub struct Options {
     /// If true, the defaults of topics hold from now on for all topics of the directory, and may delete their records. Default false: a
     /// topic keeps its records if an earlier version of Loglane did not apply a default to it, or if its settings in Kafka are not known.
     pub applies_defaults: bool,
+    /// Lets `kafka-configs.sh --entity-type broker-loggers` change the levels of the program's log. Default `None`: it is refused.
+    pub log_levels: Option<Arc<dyn LogLevels>>,
     /// The id of the cluster for which a directory without partitions is formatted, as by `kafka-storage.sh format`. One that is formatted stays
     /// as it is. Default `None`: a member of a cluster needs formatted directories, and a single broker gets a random id.
     pub formats_for: Option<String>,
@@ -197,6 +200,7 @@ impl Options {
             connections_idle_max: Duration::from_secs(10 * 60),
             gives_up: None,
             applies_defaults: false,
+            log_levels: None,
             formats_for: None,
             replaces_controller: false,
             unused_dirs: Vec::new(),

@@ -3,7 +3,7 @@
 #![forbid(unsafe_code)]
 
 use crate::configs::resource::{LOGGER, check_broker, refuse};
-use crate::configs::{Change, Source};
+use crate::configs::{Change, Options, Source, loggers};
 use crate::error::Refused;
 use loglane_protocol::ResponseError as Code;
 use loglane_protocol::StrBytes;
@@ -161,10 +161,17 @@ impl<'a> ResourceChanges<'a> {
         check_broker(broker, self.name).map(|()| Source::Changed)
     }
 
-    /// Refuses a kind of resource that the broker does not have.
-    pub(super) fn refuse_kind(&self) -> Altered {
+    /// Changes the levels of this broker's log, or refuses a kind of resource that it does not have. No controller takes part in either.
+    pub(super) fn alter_here(
+        &self,
+        options: &Options,
+        is_whole: bool,
+        validate_only: bool,
+    ) -> Altered {
         match self.kind {
-            LOGGER => refuse("This broker has no loggers of Java. RUST_LOG sets the levels of its log at the start.".into()),
+            LOGGER if !is_whole => {
+                loggers::alter(options, self.name, &self.changes()?, validate_only)
+            }
             other => refuse(format!("Unknown resource type {other}")),
         }
     }

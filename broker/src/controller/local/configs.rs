@@ -44,7 +44,7 @@ fn alter_one(
             controller.group_settings.change(options, group, &changes, is_whole, validate_only)
         }
         CLIENT_METRICS => refuse("This broker does not collect the metrics of clients.".into()),
-        _ => wanted.refuse_kind(),
+        _ => wanted.alter_here(&controller.options, is_whole, validate_only),
     }
 }
 

@@ -10,7 +10,7 @@ use super::altering::{Altering, ResourceChanges, check_all};
 use super::{Controller, Envelope, Requester};
 use crate::Options;
 use crate::cluster::{ClusterBroker, FEATURES};
-use crate::configs::resource::{BROKER, CLIENT_METRICS, GROUP, TOPIC, check_access};
+use crate::configs::resource::{BROKER, CLIENT_METRICS, GROUP, LOGGER, TOPIC, check_access};
 use crate::configs::{Dynamic, Setting, Values, of_clusters_topic};
 use crate::error::{Refused, Unreadable};
 use crate::internal::is_internal;
@@ -66,20 +66,30 @@ impl RemoteController {
     ) -> Result<(), Unreadable> {
         let asked = request.read::<R>()?;
         Arc::clone(&self.jobs).run(move || {
-            let checked = check_all(&asked.wanted(), |wanted| {
-                self.check(&request.access, wanted, R::IS_WHOLE)
+            let wanted = asked.wanted();
+            let checked = check_all(&wanted, |wanted| {
+                self.check(&request.access, wanted, R::IS_WHOLE, asked.only_validates())
             });
-            if checked.iter().all(Result::is_ok) {
+            let goes_on = wanted
+                .iter()
+                .zip(&checked)
+                .map(|(wanted, checked)| checked.is_ok() && wanted.kind != LOGGER);
+            let goes_on: Vec<bool> = goes_on.collect();
+            drop(wanted);
+            if !goes_on.contains(&false) {
                 return self.forward(request, answer);
             }
-            if checked.iter().all(Result::is_err) {
+            if !goes_on.contains(&true) {
                 return answer.send(&asked.answered(checked));
             }
-            let passed = asked.only(checked.iter().map(Result::is_ok));
+            let passed = asked.only(goes_on.into_iter());
             let Requester { user, host } = &request.from;
             self.member.forwarder.ask(&passed, request.version, user, host, move |response| {
                 let answers = response.map(R::results);
                 let of_controller = |wanted: &ResourceChanges<'_>| {
+                    if wanted.kind == LOGGER {
+                        return Ok(());
+                    }
                     let answers = answers.as_ref().map_err(|code| (*code, None))?;
                     let found = answers.get(&(wanted.kind, wanted.name.to_string()));
                     found.cloned().unwrap_or(Err((Code::UnknownServerError, None)))
@@ -100,6 +110,7 @@ impl RemoteController {
         access: &Access,
         wanted: &ResourceChanges<'_>,
         is_whole: bool,
+        validate_only: bool,
     ) -> Result<(), Refused> {
         match wanted.kind {
             TOPIC | GROUP | CLIENT_METRICS => Ok(()),
@@ -113,7 +124,10 @@ impl RemoteController {
                     Dynamic { options, changed }.change(level, &wanted.changes()?, is_whole)?;
                 self.reconfiguration.check(changed, level, &values)
             }
-            _ => wanted.refuse_kind(),
+            _ => {
+                check_access(access, Operation::AlterConfigs, wanted.kind, wanted.name)?;
+                wanted.alter_here(&self.options, is_whole, validate_only)
+            }
         }
     }
 }
