@@ -77,6 +77,7 @@ fn metrics_and_the_page_say_what_clients_did_and_show_their_text_as_text() {
         "loglane_request_errors_total{api=\"Produce\",error=\"UnknownTopicOrPartition\"} 1",
         "loglane_append_duration_seconds_count 2",
         "loglane_append_duration_seconds_bucket{le=\"+Inf\"} 2",
+        "loglane_request_duration_seconds_count{api=\"OffsetCommit\"} 1",
         "loglane_connections 1",
         "loglane_topic_partitions{topic=\"t\"} 1",
         "loglane_group_lag_records{group=\"\\\"><img src=x onerror=alert(1)>\\n\",topic=\"t\"} 2",

@@ -3,13 +3,15 @@
 #![forbid(unsafe_code)]
 
 use super::snapshot::Snapshot;
+use crate::net::Durations;
 use loglane_protocol::ResponseError;
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
+use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType::{self, Counter, Gauge, Histogram};
 use prometheus_client::metrics::exemplar::Exemplar;
 use prometheus_client::registry::{Registry, Unit};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -39,8 +41,9 @@ type Labels<'a> = Vec<(&'static str, Cow<'a, str>)>;
 enum Samples<'a> {
     One(u64),
     Each(Vec<(Labels<'a>, u64)>),
-    /// Counts up to each bound, and all seconds together.
-    Times(&'a [(f64, u64)], f64),
+    Times(&'a Durations),
+    /// By API.
+    TimesOfEach(&'a BTreeMap<String, Durations>),
 }
 
 fn queues(look: &Snapshot, place: usize) -> Samples<'_> {
@@ -60,7 +63,7 @@ const fn metric(
     Metric { name, unit, kind, help, samples }
 }
 
-use Samples::{Each, One, Times};
+use Samples::{Each, One, Times, TimesOfEach};
 
 const BYTES: Option<Unit> = Some(Unit::Bytes);
 
@@ -78,7 +81,10 @@ const METRICS: &[Metric] = &[
     metric("sent", BYTES, Counter, "Bytes of responses to clients", |look| One(look.totals.sent_bytes)),
     metric("connections", None, Gauge, "Clients that are connected", |look| One(look.totals.connections)),
     metric("append_duration", Some(Unit::Seconds), Histogram, "Time from a Produce request until its records are on disk", |look| {
-        Times(&look.totals.appends, look.totals.appends_seconds)
+        Times(&look.totals.appends)
+    }),
+    metric("request_duration", Some(Unit::Seconds), Histogram, "Time from a request to its response, by API; a fetch or a join counts the time that it asked to wait", |look| {
+        TimesOfEach(&look.totals.durations)
     }),
     metric("topic_size", BYTES, Gauge, "Size of a topic's log", |look| {
         Each(look.topics.iter().map(|(name, topic)| (vec![("topic", name.into())], topic.bytes)).collect())
@@ -155,12 +161,18 @@ impl Metric {
                     false => encoder.encode_gauge(value),
                 }
             }),
-            Times(counts, seconds) => {
-                let count = counts.iter().map(|(_, count)| count).sum();
-                encoder.encode_histogram::<NoLabelSet>(seconds, count, counts, None)
-            }
+            Times(durations) => histogram(&mut encoder, durations),
+            TimesOfEach(all) => all.iter().try_for_each(|(api, durations)| {
+                let labels: Labels<'_> = vec![("api", api.into())];
+                histogram(&mut encoder.encode_family(&labels)?, durations)
+            }),
         }
     }
+}
+
+fn histogram(encoder: &mut MetricEncoder<'_>, durations: &Durations) -> fmt::Result {
+    let count = durations.buckets.iter().map(|(_, count)| count).sum();
+    encoder.encode_histogram::<NoLabelSet>(durations.seconds, count, &durations.buckets, None)
 }
 
 const NONE: Option<&Exemplar<NoLabelSet, u64>> = None;

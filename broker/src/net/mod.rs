@@ -45,4 +45,4 @@ pub(crate) use responder::Responder;
 pub(crate) use response::Response;
 pub(crate) use response_memory::ResponseMemory;
 pub(crate) use service::Service;
-pub(crate) use traffic::Totals;
+pub(crate) use traffic::{Durations, Totals};

@@ -6,7 +6,6 @@ use super::outbox::Mail;
 use super::request_memory::Share;
 use super::{Outbox, Response};
 use loglane::Lease;
-use loglane_protocol::messages::ApiKey;
 use loglane_protocol::{Message, WithRecords};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +20,7 @@ pub(crate) struct Responder {
     api: i16,
     correlation_id: i32,
     version: i16,
-    /// When the request came, if it is an append.
+    /// When the request came.
     came: Option<Instant>,
     is_open: bool,
     /// Counts the memory of the request until it is answered, also if its client has left.
@@ -47,7 +46,7 @@ impl Responder {
     /// Copies the API key, the correlation id and the version from the request's header.
     pub(crate) fn to(mut self, api: i16, correlation_id: i32, version: i16) -> Responder {
         (self.api, self.correlation_id, self.version) = (api, correlation_id, version);
-        self.came = (api == ApiKey::Produce as i16).then(Instant::now);
+        self.came = Some(Instant::now());
         self
     }
 
@@ -128,7 +127,7 @@ impl Responder {
         let traffic = &self.outbox.traffic;
         traffic.response(response.as_ref().map_or(0, Response::len));
         if let Some(came) = self.came {
-            traffic.append(came.elapsed());
+            traffic.took(self.api, came.elapsed());
         }
         let (connection, sequence) = (self.connection, self.sequence);
         self.outbox.post(Mail::Response { connection, sequence, response });

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// All of Kafka's API keys are below this number.
 const APIS: usize = 128;
-/// The upper bounds of the histogram of append latency, in µs. A further bucket counts slower appends.
+/// The upper bounds of the histograms of latency, in µs. A further bucket counts slower requests.
 const BOUNDS_US: [u64; 15] = [
     100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     2_500_000, 10_000_000,
@@ -26,8 +26,41 @@ pub(crate) struct Traffic {
     requests: [AtomicU64; APIS],
     /// Responses by API and code.
     errors: Mutex<BTreeMap<(i16, i16), u64>>,
-    appends: [AtomicU64; BOUNDS_US.len() + 1],
-    appends_us: AtomicU64,
+    /// From a request to its response, by API.
+    durations: Box<[Histogram]>,
+}
+
+#[derive(Default)]
+struct Histogram {
+    buckets: [AtomicU64; BOUNDS_US.len() + 1],
+    sum_us: AtomicU64,
+}
+
+/// The times of some requests.
+#[derive(Clone, Debug)]
+pub(crate) struct Durations {
+    /// Up to how many seconds a request took, and how many did not take less.
+    pub(crate) buckets: Vec<(f64, u64)>,
+    pub(crate) seconds: f64,
+}
+
+impl Default for Durations {
+    fn default() -> Durations {
+        let bounds = BOUNDS_US.iter().map(|us| Duration::from_micros(*us).as_secs_f64());
+        Durations {
+            buckets: bounds.chain([f64::INFINITY]).map(|bound| (bound, 0)).collect(),
+            seconds: 0.0,
+        }
+    }
+}
+
+impl Durations {
+    fn add(&mut self, histogram: &Histogram) {
+        for ((_, total), count) in self.buckets.iter_mut().zip(&histogram.buckets) {
+            *total += count.load(Relaxed);
+        }
+        self.seconds += Duration::from_micros(histogram.sum_us.load(Relaxed)).as_secs_f64();
+    }
 }
 
 impl Default for Traffic {
@@ -38,8 +71,7 @@ impl Default for Traffic {
             sent_bytes: AtomicU64::new(0),
             requests: [const { AtomicU64::new(0) }; APIS],
             errors: Mutex::default(),
-            appends: Default::default(),
-            appends_us: AtomicU64::new(0),
+            durations: std::iter::repeat_with(Histogram::default).take(APIS).collect(),
         }
     }
 }
@@ -62,14 +94,17 @@ impl Traffic {
         self.sent_bytes.fetch_add(bytes, Relaxed);
     }
 
-    /// An append is on disk, or has failed.
-    pub(crate) fn append(&self, took: Duration) {
-        let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        let permit = BOUNDS_US.partition_point(|bound| *bound < us);
-        if let Some(count) = self.appends.get(permit) {
+    /// A request is answered after this time.
+    pub(crate) fn took(&self, api: i16, time: Duration) {
+        let Some(histogram) = usize::try_from(api).ok().and_then(|api| self.durations.get(api))
+        else {
+            return;
+        };
+        let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        if let Some(count) = histogram.buckets.get(BOUNDS_US.partition_point(|bound| *bound < us)) {
             count.fetch_add(1, Relaxed);
         }
-        self.appends_us.fetch_add(us, Relaxed);
+        histogram.sum_us.fetch_add(us, Relaxed);
     }
 
     /// Counts a response with errors once for each kind of them.
@@ -99,16 +134,15 @@ pub(crate) struct Totals {
     pub(crate) requests: BTreeMap<String, u64>,
     /// By API and code.
     pub(crate) errors: BTreeMap<(String, i16), u64>,
-    /// Up to how many seconds an append took, and how many did not take less.
-    pub(crate) appends: Vec<(f64, u64)>,
-    pub(crate) appends_seconds: f64,
+    /// By the names of APIs.
+    pub(crate) durations: BTreeMap<String, Durations>,
+    /// Those of Produce.
+    pub(crate) appends: Durations,
 }
 
 impl Totals {
     pub(crate) fn of<'a>(all: impl Iterator<Item = &'a Traffic>) -> Totals {
-        let bounds = BOUNDS_US.iter().map(|us| Duration::from_micros(*us).as_secs_f64());
-        let appends = bounds.chain([f64::INFINITY]).map(|bound| (bound, 0)).collect();
-        let mut totals = Totals { appends, ..Totals::default() };
+        let mut totals = Totals::default();
         for traffic in all {
             totals.connections += traffic.connections.load(Relaxed);
             totals.received_bytes += traffic.received_bytes.load(Relaxed);
@@ -124,12 +158,13 @@ impl Totals {
                 *totals.errors.entry((name_of(*api), *code)).or_default() += count;
             }
             drop(errors);
-            for ((_, total), count) in totals.appends.iter_mut().zip(&traffic.appends) {
-                *total += count.load(Relaxed);
+            for (api, histogram) in (0_i16..).zip(&traffic.durations) {
+                if histogram.buckets.iter().any(|count| count.load(Relaxed) > 0) {
+                    totals.durations.entry(name_of(api)).or_default().add(histogram);
+                }
             }
-            let took = Duration::from_micros(traffic.appends_us.load(Relaxed));
-            totals.appends_seconds += took.as_secs_f64();
         }
+        totals.appends = totals.durations.get("Produce").cloned().unwrap_or_default();
         totals
     }
 }
@@ -150,15 +185,15 @@ mod tests {
             traffic.request(ApiKey::Fetch as i16, 10);
             traffic.request(-7, 1);
             traffic.errors(ApiKey::Fetch as i16, [0, 3, 3, 6]);
-            traffic.append(Duration::from_micros(100));
-            traffic.append(Duration::from_secs(60));
+            traffic.took(ApiKey::Produce as i16, Duration::from_micros(100));
+            traffic.took(ApiKey::Produce as i16, Duration::from_secs(60));
         }
         let totals = Totals::of(loops.iter());
         assert_eq!((totals.connections, totals.received_bytes), (4, 22));
         assert_eq!(totals.requests, BTreeMap::from([("Fetch".to_owned(), 2)]));
         let errors = [(("Fetch".to_owned(), 3), 2), (("Fetch".to_owned(), 6), 2)];
         assert_eq!(totals.errors, BTreeMap::from(errors));
-        assert_eq!(totals.appends.first(), Some(&(0.0001, 2)));
-        assert_eq!(totals.appends.last(), Some(&(f64::INFINITY, 2)));
+        assert_eq!(totals.appends.buckets.first(), Some(&(0.0001, 2)));
+        assert_eq!(totals.appends.buckets.last(), Some(&(f64::INFINITY, 2)));
     }
 }
