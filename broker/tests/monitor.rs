@@ -11,6 +11,7 @@
 )]
 
 mod client;
+mod scripted;
 
 use client::{Client, batch, produce, produced, text};
 use loglane_broker::{Options, Server};
@@ -78,6 +79,9 @@ fn metrics_and_the_page_say_what_clients_did_and_show_their_text_as_text() {
         "loglane_append_duration_seconds_count 2",
         "loglane_append_duration_seconds_bucket{le=\"+Inf\"} 2",
         "loglane_request_duration_seconds_count{api=\"OffsetCommit\"} 1",
+        "loglane_topic_produced_records_total{topic=\"t\"} 3",
+        "loglane_under_replicated_partitions 0",
+        "loglane_ready 1",
         "loglane_connections 1",
         "loglane_topic_partitions{topic=\"t\"} 1",
         "loglane_group_lag_records{group=\"\\\"><img src=x onerror=alert(1)>\\n\",topic=\"t\"} 2",
@@ -151,4 +155,48 @@ fn readers_who_never_finish_hold_up_neither_clients_nor_the_stop() {
     server.stop().unwrap();
     assert!(began.elapsed() < Duration::from_secs(30), "it waited for them");
     drop(slow);
+}
+
+#[test]
+fn a_member_shows_what_is_wrong_with_replication_and_is_ready_only_in_sync() {
+    use loglane_protocol::messages::ConfigRecord;
+    let (dir, controller, id) = (
+        tempfile::tempdir().unwrap(),
+        scripted::Controller::start(),
+        loglane::Uuid::from_u128(201),
+    );
+    controller.state().add_topic("t", id);
+    let mut options = controller.options_with(dir.path(), "min.insync.replicas=2");
+    options.monitor = Some(options.listen);
+    let server = Server::start(options).unwrap();
+    let shows = |lines: &[&str]| {
+        client::until(&lines.join(", "), || {
+            let metrics = get(&server, "/metrics");
+            lines.iter().all(|line| metrics.contains(&format!("\nloglane_{line}\n")))
+        });
+    };
+    let readiness = || ask(&server, "GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    shows(&[
+        "leaders 1",
+        "under_replicated_partitions 1",
+        "under_min_isr_partitions 1",
+        "fenced 0",
+        "ready 1",
+    ]);
+    assert!(readiness().starts_with("HTTP/1.1 200 "));
+    let page = get(&server, "/");
+    assert!(page.contains("broker 1") && page.contains("1 partition is under min ISR."), "{page}");
+
+    controller.state().change(id, &[2], Some(-1));
+    let setting = ConfigRecord::default().with_resource_type(4).with_name(text("num.io.threads"));
+    controller.state().add(setting.with_value(Some(text("9"))));
+    shows(&[
+        "leaders 0",
+        "offline_partitions 1",
+        "out_of_sync_replicas 1",
+        "unserved_setting{setting=\"num.io.threads\"} 1",
+    ]);
+    let answer = readiness();
+    assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("1 of 1 replicas"), "{answer}");
+    server.stop().unwrap();
 }

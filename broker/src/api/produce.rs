@@ -189,6 +189,7 @@ fn append(
     };
     match started {
         Ok(pending) => {
+            leader.replica.traffic.produced_bytes.add(records.len() as u64);
             drop(records);
             pending_produce.left.fetch_add(1, Ordering::Relaxed);
             let pending_produce = Arc::clone(pending_produce);
@@ -236,6 +237,8 @@ fn on_disk(
             return pending_produce.one_less();
         }
     };
+    let count = info.last_offset.0 + 1 - info.base_offset.0;
+    leader.replica.traffic.produced_records.add(count.try_into().unwrap_or_default());
     let (log, until) = (leader.log().clone(), pending_produce.until);
     leader.commit_until(Offset(info.last_offset.0 + 1), until, move |committed| {
         pending_produce.set(place, |response| match committed {

@@ -85,7 +85,7 @@ use lifecycle::{HeartbeatSender, Target};
 use loglane::Engine;
 use loglane::Uuid;
 use loglane_protocol::Request;
-use loglane_protocol::messages::TopicName;
+use loglane_protocol::messages::{BrokerId, TopicName};
 use metadata_fetcher::{Applied, MetadataFetcher};
 use replication::Replication;
 use running::{CHECK_CONTROLLERS, Running};
@@ -115,6 +115,7 @@ pub(crate) struct ClusterBroker {
     fetchers: Arc<Fetchers>,
     last_run: LastRun,
     pub(crate) image: Arc<Published>,
+    pub(crate) applied: Applied,
     controllers: Arc<Controllers>,
     running: Running,
 }
@@ -165,7 +166,7 @@ impl ClusterBroker {
             line,
             node: Arc::clone(&node),
             broker_epoch,
-            applied,
+            applied: applied.clone(),
             cordons: dirs.iter().map(|dir| dir.id).zip(reconfiguration.cordons.clone()).collect(),
             interval: membership.heartbeat_interval,
             end: end.clone(),
@@ -203,6 +204,7 @@ impl ClusterBroker {
             fetchers,
             last_run,
             image,
+            applied,
             controllers,
             forwarder,
             running,
@@ -287,12 +289,20 @@ impl ClusterBroker {
     ) {
         let image = self.image();
         match image.topics.by_id(topic).and_then(|topic| image.leader_of(topic, number)) {
-            Some(leader) => {
-                let job = Unbatched(move |to: &mut BrokerClient| then(to.call(&request)));
-                self.sender.queue(leader, Lane::Leader, job);
-            }
+            Some(leader) => self.ask_broker(leader, request, then),
             None => then(None),
         }
+    }
+
+    /// Sends a request about the partitions that a broker leads. `then` gets `None` if it does not answer.
+    pub(crate) fn ask_broker<R: Request>(
+        &self,
+        id: BrokerId,
+        request: R,
+        then: impl FnOnce(Option<R::Response>) + Send + 'static,
+    ) {
+        let job = Unbatched(move |to: &mut BrokerClient| then(to.call(&request)));
+        self.sender.queue(id, Lane::Leader, job);
     }
 
     /// The cluster as it is known now.

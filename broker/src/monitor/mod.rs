@@ -11,9 +11,12 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods, reason = "the simulation has no monitor")]
 
+mod cluster_page;
 mod http;
+mod lag;
 mod page;
 mod prometheus;
+mod replication;
 mod snapshot;
 mod topic_page;
 
@@ -23,6 +26,7 @@ use crate::broker::Broker;
 use crate::net::{Loops, Service};
 use crate::threads::Threads;
 use http::{Request, Response, Status};
+use replication::Replication;
 use snapshot::{KEEP_EVERY, Watch};
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
@@ -34,6 +38,7 @@ use std::time::Duration;
 const THREADS: usize = 4;
 /// How long the event loops may take to say that they run.
 const HEALTH_WAIT: Duration = Duration::from_secs(1);
+const HANGS: &str = "an event loop does not answer";
 
 /// Serves metrics and the page until it is stopped.
 pub(crate) struct Monitor {
@@ -91,8 +96,13 @@ fn answer(watch: &Watch, request: &Request) -> Response {
             Err(error) => Response::plain(Status::Unavailable, error.to_string()),
         },
         "/healthz" if is_healthy(watch.loops()) => Response::plain(Status::Ok, "ok"),
-        "/healthz" => Response::plain(Status::Unavailable, "an event loop does not answer"),
-        _ => Response::plain(Status::NotFound, "there are /, /metrics and /healthz"),
+        "/healthz" => Response::plain(Status::Unavailable, HANGS),
+        "/readyz" => match Replication::of(watch.broker()).unready() {
+            Some(why) => Response::plain(Status::Unavailable, why),
+            None if is_healthy(watch.loops()) => Response::plain(Status::Ok, "ready"),
+            None => Response::plain(Status::Unavailable, HANGS),
+        },
+        _ => Response::plain(Status::NotFound, "there are /, /metrics, /healthz and /readyz"),
     }
 }
 

@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::cluster_page::{cluster, problems};
 use super::http::{Response, Status};
 use super::snapshot::{Snapshot, Watch};
 use Head::{Number, Text};
@@ -9,7 +10,7 @@ use loglane::Uuid;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 /// Most rows of a table: a page with 10,000 topics helps nobody. `/metrics` has them all.
-const ROWS_MAX: usize = 500;
+pub(super) const ROWS_MAX: usize = 500;
 /// How often a page loads itself again that is asked to.
 const AGAIN_SECONDS: &str = "5";
 
@@ -77,7 +78,7 @@ pub(super) fn overview(watch: &Watch, query: &str) -> Response {
     let addresses: Vec<String> = endpoints.map(|endpoint| endpoint.address.to_string()).collect();
     let body = html! {
         header {
-            h1 { "Loglane" }
+            h1 { "Loglane" @if broker.member.is_some() { ", broker " (broker.options.node_id) } }
             p {
                 "Listening on " (addresses.join(", ")) ", data in " (broker.options.dir.display()) ". "
                 @if is_again { a href="/" { "Stop loading again" } }
@@ -85,7 +86,9 @@ pub(super) fn overview(watch: &Watch, query: &str) -> Response {
             }
         }
         main {
+            (problems(broker, &look))
             (now(&look))
+            (cluster(broker))
             (topics(&look))
             (groups(&look))
             @if !look.queues.is_empty() { (queues(&look)) }

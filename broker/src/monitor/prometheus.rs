@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-use super::snapshot::Snapshot;
+use super::snapshot::{DirSnapshot, Snapshot};
 use crate::net::Durations;
 use loglane_protocol::ResponseError;
 use prometheus_client::collector::Collector;
@@ -11,7 +11,7 @@ use prometheus_client::metrics::MetricType::{self, Counter, Gauge, Histogram};
 use prometheus_client::metrics::exemplar::Exemplar;
 use prometheus_client::registry::{Registry, Unit};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -53,6 +53,26 @@ fn queues(look: &Snapshot, place: usize) -> Samples<'_> {
     Samples::Each(all.collect())
 }
 
+fn traffic(look: &Snapshot, place: usize) -> Samples<'_> {
+    let all = look.topics.iter().filter_map(|(name, topic)| {
+        Some((vec![("topic", name.into())], *topic.traffic?.get(place)?))
+    });
+    Samples::Each(all.collect())
+}
+
+fn dirs(look: &Snapshot, value: fn(&DirSnapshot) -> Option<u64>) -> Samples<'_> {
+    Samples::Each(
+        look.dirs
+            .iter()
+            .filter_map(|dir| Some((vec![("dir", label(&dir.path))], value(dir)?)))
+            .collect(),
+    )
+}
+
+fn ones<'a>(name: &'static str, values: &'a BTreeSet<String>) -> Samples<'a> {
+    Samples::Each(values.iter().map(|value| (vec![(name, label(value))], 1)).collect())
+}
+
 const fn metric(
     name: &'static str,
     unit: Option<Unit>,
@@ -89,6 +109,9 @@ const METRICS: &[Metric] = &[
     metric("topic_size", BYTES, Gauge, "Size of a topic's log", |look| {
         Each(look.topics.iter().map(|(name, topic)| (vec![("topic", name.into())], topic.bytes)).collect())
     }),
+    metric("topic_produced", BYTES, Counter, "Bytes of batches that producers have sent to a topic at this broker", |look| traffic(look, 0)),
+    metric("topic_produced_records", None, Counter, "Records that producers have sent to a topic at this broker", |look| traffic(look, 1)),
+    metric("topic_fetched", BYTES, Counter, "Bytes of batches that consumers have fetched from a topic at this broker, without those of share groups", |look| traffic(look, 2)),
     metric("topic_partitions", None, Gauge, "Number of partitions of a topic", |look| {
         let topics = look.topics.iter();
         Each(topics.map(|(name, topic)| (vec![("topic", name.into())], topic.partitions.unsigned_abs().into())).collect())
@@ -100,12 +123,34 @@ const METRICS: &[Metric] = &[
     metric("share_locked_records", None, Gauge, "Records that workers of a share group have now, by topic", |look| queues(look, 0)),
     metric("share_redelivered_records", None, Counter, "Records that a share group has given again, by topic", |look| queues(look, 1)),
     metric("share_archived_records", None, Counter, "Records that a share group has archived, by topic", |look| queues(look, 2)),
-    metric("group_lag_records", None, Gauge, "Records that a group has not read yet, by topic", |look| {
+    metric("group_lag_records", None, Gauge, "Records that a group has not read yet, by topic; the coordinator of the group has it", |look| {
         let lags = look.lags.iter();
         Each(lags.map(|((group, topic), lag)| (vec![("group", group.into()), ("topic", topic.into())], *lag)).collect())
     }),
     metric("disk_size", BYTES, Gauge, "Size of the disk that has the data directory", |look| One(look.disk.unwrap_or_default().0)),
     metric("disk_free", BYTES, Gauge, "Free space of that disk", |look| One(look.disk.unwrap_or_default().1)),
+    metric("log_dir_disk_size", BYTES, Gauge, "Size of the disk of each directory of log.dirs", |look| dirs(look, |dir| Some(dir.disk?.0))),
+    metric("log_dir_disk_free", BYTES, Gauge, "Free space of that disk", |look| dirs(look, |dir| Some(dir.disk?.1))),
+    metric("log_dir_full", None, Gauge, "1 while a directory refuses appends for lack of space", |look| dirs(look, |dir| Some(dir.is_full.into()))),
+    metric("log_dir_cordoned", None, Gauge, "1 while a directory gets no new replicas", |look| dirs(look, |dir| Some(dir.is_cordoned.into()))),
+    metric("ready", None, Gauge, "1 while the broker is unfenced and all its replicas are in the ISR", |look| One(look.replication.unready().is_none().into())),
+    metric("fenced", None, Gauge, "1 while the controllers have fenced this broker, as far as it knows", |look| One(look.replication.is_fenced.into())),
+    metric("cluster_brokers", None, Gauge, "Registered brokers of the cluster", |look| One(look.replication.brokers)),
+    metric("cluster_fenced_brokers", None, Gauge, "Those of them that are fenced", |look| One(look.replication.fenced_brokers)),
+    metric("replicas", None, Gauge, "Replicas that are assigned to this broker", |look| One(look.replication.replicas)),
+    metric("leaders", None, Gauge, "Partitions that this broker leads", |look| One(look.replication.leaders)),
+    metric("under_replicated_partitions", None, Gauge, "Partitions that this broker leads and whose ISR lacks a replica", |look| One(look.replication.under_replicated)),
+    metric("under_min_isr_partitions", None, Gauge, "Partitions that this broker leads and whose ISR is below min.insync.replicas", |look| One(look.replication.under_min_isr)),
+    metric("offline_partitions", None, Gauge, "Partitions of the whole cluster that have no leader", |look| One(look.replication.offline)),
+    metric("out_of_sync_replicas", None, Gauge, "Replicas of this broker that are not in the ISR", |look| One(look.replication.out_of_sync)),
+    metric("isr_shrinks", None, Counter, "Times that this broker, as the leader, has taken followers out of an ISR", |look| One(look.replication.isr_shrinks)),
+    metric("isr_expansions", None, Counter, "Times that this broker, as the leader, has added followers to an ISR", |look| One(look.replication.isr_expansions)),
+    metric("healed_replicas", None, Counter, "Replicas that were damaged or incomplete, and are whole again", |look| One(look.replication.healed)),
+    metric("follower_max_lag_records", None, Gauge, "Most committed records that a follower of this broker lacks, as far as its leader has told", |look| One(look.replication.follower_lag_max)),
+    metric("metadata_lag_records", None, Gauge, "Committed records of the metadata log that this broker has not applied", |look| One(look.replication.metadata_lag)),
+    metric("metadata_age", Some(Unit::Seconds), Gauge, "Time since the active controller has last answered a fetch of the metadata log", |look| One(look.replication.metadata_age.as_secs())),
+    metric("unserved_setting", None, Gauge, "1 for a dynamic setting of the broker that does not hold", |look| ones("setting", &look.unserved)),
+    metric("stale_certificates", None, Gauge, "1 for a listener whose stores cannot be used, so that its old certificates hold", |look| ones("listener", &look.stale_listeners)),
     metric("engine_events", None, Counter, "Events of the engine, by the kinds of docs/OPERATIONS.md", |look| {
         Each(look.events.iter().map(|(kind, count)| (vec![("kind", (*kind).into())], *count)).collect())
     }),
@@ -133,7 +178,7 @@ pub fn metrics() -> Vec<(String, &'static str, &'static str)> {
 
 /// Text from outside as the value of a label, in which a quote would end it.
 fn label(text: &str) -> Cow<'_, str> {
-    text.replace(['"', '\\'], "?").into()
+    text.replace(['"', '\\', '\n'], "?").into()
 }
 
 fn name_of(code: i16) -> Cow<'static, str> {

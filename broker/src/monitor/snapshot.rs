@@ -2,16 +2,15 @@
 
 #![forbid(unsafe_code)]
 
+use super::replication::Replication;
 use crate::broker::Broker;
 use crate::collections::HashMap;
-use crate::groups::GroupOffset;
 use crate::net::{Loops, Totals};
 use crate::sync::Mutex;
 use crate::topics::Topic;
 use loglane::{EngineStat, Event, Uuid};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 /// A look is shown again to those who ask so soon after it.
@@ -19,10 +18,6 @@ const FRESH: Duration = Duration::from_secs(1);
 /// How often one is kept, and how many: rates are those since the oldest.
 pub(super) const KEEP_EVERY: Duration = Duration::from_secs(10);
 const KEPT_MAX: usize = 7;
-/// Most offsets of groups that are looked at, for each partition of `__consumer_offsets`.
-const OFFSETS_MAX: usize = 5_000;
-/// How long the groups may take: they are read from the disk when they are first asked for.
-const GROUPS_WAIT: Duration = Duration::from_secs(5);
 /// Events that the page shows.
 const EVENTS_MAX: usize = 20;
 
@@ -38,6 +33,11 @@ pub(super) struct Snapshot {
     pub(super) queues: BTreeMap<(String, String), [u64; 3]>,
     /// The topics that delete and compact nothing, with the settings that cannot be served.
     pub(super) paused: BTreeMap<String, String>,
+    pub(super) replication: Replication,
+    /// The dynamic settings that do not hold, and the listeners whose stores cannot be used.
+    pub(super) unserved: BTreeSet<String>,
+    pub(super) stale_listeners: BTreeSet<String>,
+    pub(super) dirs: Vec<DirSnapshot>,
     pub(super) engine: EngineStat,
     /// How many events there were, by kind, and the latest.
     pub(super) events: BTreeMap<&'static str, u64>,
@@ -48,8 +48,20 @@ pub(super) struct Snapshot {
     before: Option<Arc<Snapshot>>,
 }
 
+/// A directory of `log.dirs`.
+#[derive(Debug)]
+pub(super) struct DirSnapshot {
+    pub(super) path: String,
+    /// Size and free bytes of its disk.
+    pub(super) disk: Option<(u64, u64)>,
+    pub(super) is_full: bool,
+    pub(super) is_cordoned: bool,
+}
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct TopicSnapshot {
+    /// The bytes and the records that clients have produced here, and the bytes that they have fetched.
+    pub(super) traffic: Option<[u64; 3]>,
     pub(super) partitions: i32,
     pub(super) bytes: u64,
     /// Of the partitions that are in use: how many, and their next offsets added up.
@@ -71,7 +83,8 @@ struct SnapshotHistory {
     kept: VecDeque<Arc<Snapshot>>,
     /// Sizes of partitions that nobody has used yet: they stay as they are.
     unused: HashMap<(Uuid, i32), u64>,
-    next_event: u64,
+    /// Of the engine of each directory.
+    next_events: Vec<u64>,
     events: BTreeMap<&'static str, u64>,
     latest_events: VecDeque<Arc<Event>>,
 }
@@ -121,25 +134,42 @@ impl Watch {
             (topic.name.to_string(), look)
         });
         let topics = looks.collect();
-        let read = broker.engine.events(state.next_event);
-        state.next_event = read.next;
-        for event in read.events {
-            *state.events.entry(event.kind.name()).or_default() += 1;
-            state.latest_events.push_front(event);
+        state.next_events.resize(broker.replicas.dirs.len(), 0);
+        for (dir, next) in broker.replicas.dirs.iter().zip(&mut state.next_events) {
+            let read = dir.engine.events(*next);
+            *next = read.next;
+            for event in read.events {
+                *state.events.entry(event.kind.name()).or_default() += 1;
+                state.latest_events.push_front(event);
+            }
         }
         state.latest_events.truncate(EVENTS_MAX);
-        let disk = rustix::fs::statvfs(&broker.options.dir).ok();
+        let dirs = broker.replicas.dirs.iter().map(|dir| {
+            let disk = rustix::fs::statvfs(dir.engine.dir()).ok();
+            DirSnapshot {
+                path: dir.engine.dir().display().to_string(),
+                disk: disk
+                    .map(|disk| (disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize)),
+                is_full: dir.engine.is_full(),
+                is_cordoned: dir.is_cordoned(),
+            }
+        });
+        let dirs: Vec<DirSnapshot> = dirs.collect();
         Snapshot {
             at: Instant::now(),
             totals: Totals::of(self.loops.outboxes.iter().map(|outbox| &outbox.traffic)),
             topics,
-            lags: self.lags(),
+            lags: super::lag::of_groups(broker),
+            replication: Replication::of(broker),
+            unserved: broker.reconfiguration.unserved(),
+            stale_listeners: broker.reconfiguration.stale_listeners(),
             queues: broker.shares.counts(),
             paused: self.paused(),
             engine: broker.engine.stat(),
             events: state.events.clone(),
             latest: state.latest_events.clone(),
-            disk: disk.map(|disk| (disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize)),
+            disk: dirs.first().and_then(|dir| dir.disk),
+            dirs,
             before: state.kept.front().cloned(),
         }
     }
@@ -155,6 +185,13 @@ impl Watch {
         unused: &mut HashMap<(Uuid, i32), u64>,
     ) -> TopicSnapshot {
         let mut look = TopicSnapshot { partitions: topic.count(), ..TopicSnapshot::default() };
+        look.traffic = self.broker.replicas.counters().of_topic(&topic.key).map(|traffic| {
+            [
+                traffic.produced_bytes.get(),
+                traffic.produced_records.get(),
+                traffic.fetched_bytes.get(),
+            ]
+        });
         let hosted = self.broker.replicas.of(topic);
         for number in (0..topic.count()).filter(|number| hosted.dir_of(*number).is_some()) {
             if let Some(replica) = hosted.get(number) {
@@ -171,28 +208,6 @@ impl Watch {
             look.bytes += size;
         }
         look
-    }
-
-    fn lags(&self) -> BTreeMap<(String, String), u64> {
-        let (sender, receiver) = channel();
-        self.broker.groups.progress(OFFSETS_MAX, move |progress| drop(sender.send(progress)));
-        let mut lags: BTreeMap<(String, String), u64> = BTreeMap::new();
-        for progress in receiver.recv_timeout(GROUPS_WAIT).unwrap_or_default() {
-            if let Some(lag) = self.lag(&progress) {
-                let place = (progress.group.to_string(), progress.topic.to_string());
-                *lags.entry(place).or_default() += lag;
-            }
-        }
-        lags
-    }
-
-    fn lag(&self, progress: &GroupOffset) -> Option<u64> {
-        let topic = self.broker.topics.by_name(&progress.topic)?;
-        let partition = &self.broker.replicas.find(&topic, progress.partition).ok()?.log;
-        // Records that were deleted are not to be read any more.
-        let from = progress.offset.max(partition.log_start_offset().0);
-        let lag = partition.high_watermark().0 - from;
-        Some(u64::try_from(lag).unwrap_or_default())
     }
 }
 
@@ -237,6 +252,10 @@ impl Snapshot {
             lags: BTreeMap::new(),
             queues: BTreeMap::new(),
             paused: BTreeMap::new(),
+            replication: Replication::default(),
+            unserved: BTreeSet::new(),
+            stale_listeners: BTreeSet::new(),
+            dirs: Vec::new(),
             engine: self.engine,
             events: BTreeMap::new(),
             latest: VecDeque::new(),

@@ -280,9 +280,15 @@ impl Fetch {
         self.session.for_each_active(|wanted| {
             let Some(found) = found.next() else { return };
             if found.bytes() > 0
-                && let Some(shard) = wanted.served().ok().and_then(|(_, one)| broker.shard_of(one))
+                && let Ok((_, replica)) = wanted.served()
             {
-                client.affinity.note(shard, bytes);
+                broker
+                    .shard_of(replica)
+                    .into_iter()
+                    .for_each(|shard| client.affinity.note(shard, bytes));
+                if !self.reader.is_follower() {
+                    replica.traffic.fetched_bytes.add(found.bytes());
+                }
             }
             let now = (found.data.high_watermark, found.data.log_start_offset);
             let is_new = found.bytes() > 0 || found.is_urgent() || now != wanted.told;

@@ -310,6 +310,7 @@ impl Fetcher {
             let copied = copying::finish(log, *epoch, data)?;
             if data.diverging_epoch.epoch < 0 {
                 let has_caught_up = log.log_end_offset().0 >= data.high_watermark;
+                replica.note_leaders_high_watermark(data.high_watermark);
                 replica.copied(has_caught_up, copying::skips(fetch.from, data));
             }
             Ok(copied)

@@ -26,7 +26,7 @@ pub(crate) struct Node {
     /// It is not, or no longer, at work.
     pub(crate) is_fenced: bool,
     /// It stops soon.
-    is_leaving: bool,
+    pub(crate) is_leaving: bool,
     /// The log directories that it has.
     directories: Vec<Uuid>,
 }

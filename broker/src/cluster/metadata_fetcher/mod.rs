@@ -21,6 +21,7 @@ use super::connection::{Address, Connection};
 use super::controllers::Controllers;
 use super::{Fault, MetadataListener, Node};
 use crate::runtime;
+use crate::sync::Mutex;
 use loglane::Uuid;
 use loglane_protocol::StrBytes;
 use loglane_protocol::messages::FetchRequest;
@@ -30,8 +31,7 @@ use search::Search;
 use snapshot::Snapshot;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tail::{Position, Tail};
 
 /// The id of the topic, which is the same in every cluster.
@@ -39,21 +39,51 @@ const TOPIC_ID: Uuid = Uuid::from_u128(1);
 /// What keeps the metadata from coming is told this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The last offset that was handed on, for heartbeats. −1 before the first one.
+/// How far the broker has got with the metadata log.
 #[derive(Clone)]
-pub(crate) struct Applied(Arc<AtomicI64>);
+pub(crate) struct Applied(Arc<Mutex<Progress>>);
+
+struct Progress {
+    /// The offset behind the last record that was handed on.
+    end: i64,
+    /// What the active controller has last told, and when.
+    high_watermark: i64,
+    heard: Instant,
+}
 
 impl Applied {
     pub(crate) fn new() -> Applied {
-        Applied(Arc::new(AtomicI64::new(-1)))
+        Applied(Arc::new(Mutex::new(Progress {
+            end: 0,
+            high_watermark: -1,
+            heard: runtime::now(),
+        })))
     }
 
+    /// The last offset that was handed on, for heartbeats. −1 before the first one.
     pub(crate) fn offset(&self) -> i64 {
-        self.0.load(Ordering::Acquire)
+        self.0.lock().end - 1
+    }
+
+    /// The committed records that the broker lacks. `None` until a controller has told how many there are.
+    pub(crate) fn lag(&self) -> Option<u64> {
+        let progress = self.0.lock();
+        (progress.high_watermark >= 0)
+            .then(|| (progress.high_watermark - progress.end).try_into().unwrap_or_default())
+    }
+
+    /// The time since the active controller has last answered a fetch.
+    pub(crate) fn age(&self) -> Duration {
+        runtime::since(self.0.lock().heard)
     }
 
     fn set_end(&self, end: i64) {
-        self.0.store(end - 1, Ordering::Release);
+        self.0.lock().end = end;
+    }
+
+    fn heard(&self, high_watermark: i64) {
+        let mut progress = self.0.lock();
+        (progress.high_watermark, progress.heard) = (high_watermark, runtime::now());
     }
 }
 
@@ -149,6 +179,7 @@ impl<F: MetadataListener> MetadataFetcher<F> {
         if let Some(end) = new_end {
             self.publish(end);
         }
+        self.applied.heard(self.high_watermark);
         Ok(appended?)
     }
 

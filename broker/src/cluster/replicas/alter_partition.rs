@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use super::counters::Counters;
 use super::leader_state::{Answered, IsrProposal};
 use crate::cluster::image::Published;
 use crate::collections::HashMap;
@@ -30,6 +31,7 @@ pub(super) struct ReplicaContext {
     pub(super) next: Mutex<Option<PendingIsrs>>,
     /// The partitions in which something may time out. The next tick looks only at these.
     pub(super) with_deadlines: Mutex<Vec<(Uuid, i32)>>,
+    pub(super) counters: Counters,
 }
 
 /// What leaders want, by the ids of their topics and their numbers.

@@ -40,6 +40,8 @@ pub(super) struct Health {
     intact: Vec<PathBuf>,
     /// The leader has left offsets out since, which these segments may have.
     has_gap: bool,
+    /// What the last response of a leader has told.
+    pub(super) leaders_high_watermark: i64,
 }
 
 /// The end of a log. A later leader epoch counts more than a higher offset.

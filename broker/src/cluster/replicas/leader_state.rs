@@ -86,6 +86,8 @@ pub(super) struct IsrProposal {
     pub(super) epoch: i32,
     pub(super) partition_epoch: i32,
     pub(super) isr: Vec<(BrokerId, i64)>,
+    /// It lacks a replica that the ISR has now.
+    pub(super) is_shrink: bool,
 }
 
 /// What the controller has answered.
@@ -309,9 +311,11 @@ impl LeaderState {
             Some(follower) => follower.broker_epoch,
             None => self.me.1,
         };
-        let isr = self.asked.as_ref()?.iter().map(|id| (*id, epoch_of(id))).collect();
+        let asked = self.asked.as_ref()?;
+        let isr = asked.iter().map(|id| (*id, epoch_of(id))).collect();
         let Assignment { epoch, partition_epoch, .. } = self.now;
-        Some(IsrProposal { epoch, partition_epoch, isr })
+        let is_shrink = self.now.isr.iter().any(|id| !asked.contains(id));
+        Some(IsrProposal { epoch, partition_epoch, isr, is_shrink })
     }
 
     /// Takes the controller's answer, unless the metadata has said more since.

@@ -18,6 +18,7 @@
 //! | `verification_guards.rs` | producers of transactions that their coordinator has let in |
 //! | `alter_partition.rs` | proposes a new ISR to the controller |
 //! | `roles.rs` | makes, leads, follows and deletes replicas as the metadata says |
+//! | `counters.rs` | what they count for metrics |
 //! | `logs.rs` | finds and makes their logs, and renames strays |
 //! | `replica_metadata.rs`, `health.rs` | the rules for a replica with damage, a short log or a full disk |
 //! | `watch.rs`, `repair.rs` | take it offline, have it copied again, and bring it back |
@@ -25,6 +26,7 @@
 #![forbid(unsafe_code)]
 
 mod alter_partition;
+mod counters;
 mod divergence;
 #[cfg(test)]
 mod faults;
@@ -44,6 +46,7 @@ mod verification_guards;
 mod watch;
 
 pub(crate) use alter_partition::Ask;
+pub(crate) use counters::Counters;
 pub(crate) use health::{AtDamage, FetchMode, LogEnd};
 pub(crate) use replica::Replica;
 pub(crate) use verification_guards::TxnProducer;
@@ -140,12 +143,19 @@ impl Replicas {
         disk: &Arc<Pool>,
     ) -> Replicas {
         let (image, controller) = (Arc::clone(image), OnceLock::new());
-        let (next, with_deadlines) = Default::default();
+        let (next, with_deadlines, counters) = Default::default();
         Replicas {
             dirs,
             lag_max: Duration::ZERO,
             defaults: Defaults::default(),
-            context: Arc::new(ReplicaContext { me, image, controller, next, with_deadlines }),
+            context: Arc::new(ReplicaContext {
+                me,
+                image,
+                controller,
+                next,
+                with_deadlines,
+                counters,
+            }),
             all: RwLock::default(),
             is_sole: false,
             disk: Arc::clone(disk),
@@ -180,7 +190,7 @@ impl Replicas {
     }
 
     /// This broker, with the epoch of its registration.
-    pub(super) fn me(&self) -> (BrokerId, i64) {
+    pub(crate) fn me(&self) -> (BrokerId, i64) {
         self.context.me
     }
 
@@ -220,12 +230,18 @@ impl Replicas {
         while slots.pop_if(|last| last.is_none()).is_some() {}
         if slots.is_empty() {
             all.remove(&replica.topic_id);
+            self.context.counters.remove_topic(&replica.topic_id);
         }
     }
 
     /// Lets go of the sole replicas of a topic that has left the image.
     pub(crate) fn forget(&self, topic: &Topic) {
         let _slots = self.all.write().remove(&topic.key);
+        self.context.counters.remove_topic(&topic.key);
+    }
+
+    pub(crate) fn counters(&self) -> &Counters {
+        &self.context.counters
     }
 
     /// Whether administrators have limited how fast followers outside the ISR copy a replica.

@@ -42,6 +42,16 @@ impl Replica {
         self.health().copied(has_caught_up, has_gap);
     }
 
+    pub(crate) fn note_leaders_high_watermark(&self, high_watermark: i64) {
+        self.health().leaders_high_watermark = high_watermark;
+    }
+
+    /// The committed records that a follower lacks, as far as its leader has told.
+    pub(crate) fn follower_lag(&self) -> u64 {
+        let high_watermark = self.health().leaders_high_watermark;
+        u64::try_from(high_watermark - self.log.log_end_offset().0).unwrap_or_default()
+    }
+
     /// Another replica fetches from this one as from the leader of `leader_epoch`, whether or not it is served.
     pub(crate) fn note_log_end(&self, of: BrokerId, leader_epoch: i32, end: LogEnd) {
         self.health().fetched(of, leader_epoch, end);

@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 use super::alter_partition::{ReplicaContext, ask};
+use super::counters::TopicTraffic;
 use super::health::Health;
 use super::leader_state::{Answered, Assignment, Fetched, IsrProposal, LeaderState};
 use super::purgatory::{Callback, Purgatory};
@@ -34,6 +35,8 @@ pub(crate) struct Replica {
     pub(super) context: Arc<ReplicaContext>,
     /// The producers that may append records of a transaction.
     pub(crate) guards: VerificationGuards,
+    /// The replicas of a topic share it.
+    pub(crate) traffic: Arc<TopicTraffic>,
     /// The leader epoch of a sole replica, which never changes.
     sole_epoch: Option<i32>,
     /// It is made when it is first needed, so that sole replicas take no memory for it.
@@ -133,9 +136,20 @@ impl Replica {
         dir: Arc<Dir>,
         context: &Arc<ReplicaContext>,
     ) -> Replica {
-        let context = Arc::clone(context);
+        let (context, traffic) = (Arc::clone(context), context.counters.add_topic(topic_id));
         let (guards, sole_epoch, replication) = Default::default();
-        Replica { topic, topic_id, number, log, dir, context, guards, sole_epoch, replication }
+        Replica {
+            topic,
+            topic_id,
+            number,
+            log,
+            dir,
+            context,
+            guards,
+            traffic,
+            sole_epoch,
+            replication,
+        }
     }
 
     /// Opens the only replica of a partition. It goes on in the last leader epoch of its log.
@@ -348,6 +362,8 @@ impl Replica {
         let partition = self.log.name();
         match &answer {
             Ok(Answered::Done { isr, partition_epoch }) => {
+                let counters = &self.context.counters;
+                if to.is_shrink { &counters.isr_shrinks } else { &counters.isr_expansions }.add(1);
                 let isr: Vec<i32> = isr.iter().map(|id| id.0).collect();
                 tracing::info!(%partition, leader_epoch = to.epoch, partition_epoch, "ISR changed to {isr:?}");
             }

@@ -38,6 +38,7 @@ fn cluster() -> Cluster {
     let ask: Ask = Box::new(move |request, answer| tell.send((request, answer)).unwrap());
     assert!(controller.set(ask).is_ok());
     let context = ReplicaContext {
+        counters: Default::default(),
         me: (ME, 10),
         image: Arc::default(),
         controller,

@@ -174,7 +174,7 @@ impl WatchedReplica {
                     self.asked = Some(runtime::now());
                     let (epoch, partition_epoch) = (now.leader_epoch, now.partition_epoch);
                     let isr = vec![replica.context.me, (id, -1)];
-                    replica.propose(IsrProposal { epoch, partition_epoch, isr });
+                    replica.propose(IsrProposal { epoch, partition_epoch, isr, is_shrink: false });
                 }
                 Some(FaultState::HandingOver(id.0))
             }
@@ -215,6 +215,7 @@ impl WatchedReplica {
         let partition = replica.log.name();
         let Some(state) = state else {
             if self.state.take().is_some() {
+                replica.context.counters.healed.add(1);
                 tracing::info!(%partition, "the replica is whole again");
             }
             return;
