@@ -75,3 +75,13 @@ fn a_large_request_reaches_the_controller_whole() {
     assert_eq!(client.alter(TOPIC, "t", &changes), 0);
     server.stop().unwrap();
 }
+
+#[test]
+fn a_broker_with_the_id_of_a_voter_does_not_fetch_as_that_voter() {
+    for (voter, fetches_as) in [(100, 1), (1, -1)] {
+        let (dir, controller) = (tempfile::tempdir().unwrap(), Controller::start());
+        let voters = format!("controller.quorum.voters={voter}@127.0.0.1:1");
+        Server::start(controller.options_with(dir.path(), &voters)).unwrap().stop().unwrap();
+        assert_eq!(controller.state().fetchers, [fetches_as].into());
+    }
+}

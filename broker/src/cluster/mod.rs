@@ -149,7 +149,13 @@ impl ClusterBroker {
         let running = Running::new(threads, &end);
         let (image, follower) = image::new(told);
         let applied = Applied::new();
-        let log = MetadataFetcher::new(&node, &controllers, follower, &applied);
+        // The fetches of a broker with a voter's id would commit records that the voter does not have.
+        let observer = if membership.voters.contains(&node.id) {
+            Arc::new(node.anonymous())
+        } else {
+            Arc::clone(&node)
+        };
+        let log = MetadataFetcher::new(&observer, &controllers, follower, &applied);
         running.start("loglane-metadata", move || log.run())?;
         let mut line = ControllerChannel::new(&controllers);
         let request = registration::request(&node, membership, endpoints)

@@ -26,8 +26,27 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// The same cluster for a reader of the metadata log that is no replica. Controllers keep no state for one, and never count it as a voter
+    /// (Kafka: `LeaderState.updateReplicaState`).
+    pub(crate) fn anonymous(&self) -> Node {
+        Node { id: -1, cluster: self.cluster.clone(), directory: Uuid::nil() }
+    }
+
     /// Reads the file. If it is from a Kafka that gave directories no ids, the directory gets one.
     pub(crate) fn read(dir: &Path, id: i32) -> Result<Node, Error> {
+        let mut node = Node::peek(dir, id)?;
+        if node.directory.is_nil() {
+            let path = dir.join(FILE);
+            node.directory = runtime::random_id();
+            let mut text = read(&path)?;
+            text.extend(format!("\ndirectory.id={}\n", topic_id_text(node.directory)).bytes());
+            replace(&path, &text, 0o666)?;
+        }
+        Ok(node)
+    }
+
+    /// Reads the file, and changes nothing. The id of the directory is nil if it has none.
+    pub(crate) fn peek(dir: &Path, id: i32) -> Result<Node, Error> {
         let path = dir.join(FILE);
         let wrong =
             |why: &str, help: &str| Error::cluster(format!("{}: {why}", path.display()), help);
@@ -52,11 +71,7 @@ impl Node {
             let directory = directory.ok_or_else(|| wrong("directory.id is no id", FORMAT))?;
             return Ok(Node { id, cluster, directory });
         }
-        let directory = runtime::random_id();
-        let mut text = text;
-        text.extend(format!("\ndirectory.id={}\n", topic_id_text(directory)).bytes());
-        replace(&path, &text, 0o666)?;
-        Ok(Node { id, cluster, directory })
+        Ok(Node { id, cluster, directory: Uuid::nil() })
     }
 }
 

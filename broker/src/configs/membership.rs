@@ -11,6 +11,8 @@ use std::time::Duration;
 pub(crate) struct Membership {
     /// Hosts and ports of controllers (`controller.quorum.bootstrap.servers`, or else `controller.quorum.voters`).
     pub(crate) controllers: Vec<(String, u16)>,
+    /// The ids in `controller.quorum.voters`.
+    pub(crate) voters: Vec<i32>,
     /// How controllers are reached (`controller.listener.names`).
     pub(crate) outgoing: Outgoing,
     /// The listener by which brokers reach each other (`inter.broker.listener.name`), and how.
@@ -60,6 +62,7 @@ impl Default for Membership {
     fn default() -> Membership {
         Membership {
             controllers: Vec::new(),
+            voters: Vec::new(),
             outgoing: Outgoing::default(),
             broker_listener: "PLAINTEXT".to_owned(),
             to_brokers: Outgoing::default(),

@@ -54,6 +54,9 @@ pub(super) fn apply(given: &Given, options: &mut Options) -> Result<bool, String
         return Ok(false);
     }
     let mut membership = Membership { controllers: controllers(given)?, ..Membership::default() };
+    let voters = list(text("controller.quorum.voters"));
+    membership.voters =
+        voters.filter_map(|voter| voter.split_once('@')?.0.trim().parse().ok()).collect();
     let name = listener_of(given);
     // Kafka needs no entry in the map for controllers that are reached in plain text.
     let protocol = protocol(given, name).unwrap_or_default();

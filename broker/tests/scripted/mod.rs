@@ -15,7 +15,7 @@ use loglane_protocol::messages::register_broker_record::BrokerEndpoint;
 use loglane_protocol::messages::*;
 use loglane_protocol::{Message, ResponseError as Code};
 use node::{Asked, written};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
@@ -51,6 +51,8 @@ pub(crate) struct State {
     pub(crate) accepts_isr: bool,
     /// Whether each forwarded request gets an error. Otherwise only IncrementalAlterConfigs may come.
     pub(crate) refuses_envelopes: bool,
+    /// The replica ids of all fetches of the metadata log.
+    pub(crate) fetchers: BTreeSet<i32>,
     /// The last heartbeat has named a cordoned directory.
     pub(crate) is_cordoned: bool,
     broker_epoch: i64,
@@ -123,6 +125,7 @@ impl Controller {
     }
 
     fn fetch(&self, request: &FetchRequest) -> FetchResponse {
+        self.state().fetchers.insert(request.replica_state.replica_id.0);
         let asked = &request.topics[0].partitions[0];
         let leader =
             LeaderIdAndEpoch::default().with_leader_id(CONTROLLER.into()).with_leader_epoch(1);
