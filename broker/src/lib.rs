@@ -27,6 +27,7 @@
 //! | `configs` | Kafka's settings as its tools name and show them, and the options of a broker |
 //! | `reconfiguration` | applies dynamic settings while the broker runs |
 //! | `metadata` | what Apache Kafka knows of a cluster, for the way there and back |
+//! | `check` | whether a start would succeed, and what would differ from Kafka |
 //! | `monitor` | metrics for Prometheus, and a page for people |
 //! | `tools` | what the commands of the program need: the groups of a directory, and a share consumer |
 //! | `properties` | Kafka's `server.properties` |
@@ -48,6 +49,7 @@
 mod api;
 mod broker;
 mod certificates;
+mod check;
 mod clock;
 mod cluster;
 mod collections;
@@ -87,6 +89,7 @@ mod tools;
 mod topics;
 mod transactions;
 
+pub use check::check;
 pub use configs::loggers::LogLevels;
 pub use configs::{Options, settings};
 pub use error::Error;

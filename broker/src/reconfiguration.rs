@@ -108,13 +108,9 @@ impl Reconfiguration {
             return;
         }
         let (options, all) = (&self.options, merged(changed));
-        let holds = |name: &str| {
-            configs::holds_at_once(options, name)
-                || !options.joins_cluster() && configs::holds_after_a_start(name)
-        };
-        configs::tell_of_unserved(options, changed, holds);
+        configs::tell_of_unserved(options, changed);
         let mut unserved: BTreeSet<String> =
-            all.keys().filter(|name| !holds(name)).cloned().collect();
+            all.keys().filter(|name| !configs::holds(options, name)).cloned().collect();
         let mut failed = |of: fn(&str) -> bool, why: String| {
             tracing::warn!(why, "a dynamic setting of the broker does not hold");
             unserved.extend(all.keys().filter(|name| of(name)).cloned());

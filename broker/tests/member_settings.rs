@@ -85,3 +85,26 @@ fn a_broker_with_the_id_of_a_voter_does_not_fetch_as_that_voter() {
         assert_eq!(controller.state().fetchers, [fetches_as].into());
     }
 }
+
+#[test]
+fn a_check_reads_the_cluster_without_joining_it_or_writing() {
+    use loglane_protocol::messages::ConfigRecord;
+    let (dir, controller) = (tempfile::tempdir().unwrap(), Controller::start());
+    let set = |kind, of, name, value| {
+        let record = ConfigRecord::default().with_resource_type(kind).with_resource_name(text(of));
+        controller.state().add(record.with_name(text(name)).with_value(Some(text(value))));
+    };
+    controller.state().add_topic("t", Uuid::from_u128(201));
+    set(BROKER, "", "num.io.threads", "9");
+    set(TOPIC, "t", "of.a.later.kafka", "1");
+    let options = controller.options(dir.path());
+    let found = loglane_broker::check(&options).unwrap().join("\n");
+    for says in ["num.io.threads", "topic t deletes", "under-replicated", "alone in their ISR"] {
+        assert!(found.contains(says), "{found}");
+    }
+    set(TOPIC, "t", "remote.storage.enable", "true");
+    assert!(loglane_broker::check(&options).unwrap_err().to_string().contains("would be offline"));
+    let state = controller.state();
+    assert_eq!((state.port, &state.fetchers), (None, &[-1].into()));
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "only meta.properties is there");
+}

@@ -10,7 +10,7 @@ use crate::output::Output;
 use crate::settings::pair;
 use crate::stop;
 use clap::Args;
-use loglane_broker::{Environment, Error, Listener, LogLevels, Options, Properties, Server};
+use loglane_broker::{Environment, Error, Listener, LogLevels, Options, Properties, Server, Told};
 use sd_notify::NotifyState;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
@@ -52,6 +52,9 @@ pub(crate) struct Serve {
     /// Serve metrics for Prometheus and a web page, by default at 127.0.0.1:9644
     #[arg(long, value_name = "ADDRESS", value_parser = page, num_args = 0..=1, default_missing_value = "127.0.0.1:9644")]
     monitor: Option<SocketAddr>,
+    /// Change nothing, and say whether this broker could take the place of the Java broker with these settings. That one may be running
+    #[arg(long)]
+    check: bool,
     /// Accept clients of other machines, though they need not log in
     #[arg(long)]
     insecure: bool,
@@ -134,7 +137,19 @@ impl Serve {
         log_levels: Option<Arc<dyn LogLevels>>,
     ) -> Result<Exit, Failure> {
         end_on_panic();
-        let mut options = self.options(global)?;
+        let (mut options, told) = self.options(global)?;
+        if self.check {
+            return report(&options, &told, out);
+        }
+        if !told.without_effect.is_empty() {
+            tracing::info!(
+                "these settings have no effect here: {}",
+                told.without_effect.join(", ")
+            );
+        }
+        if !told.unknown.is_empty() {
+            tracing::warn!(settings = ?told.unknown, "Kafka has no such settings, and they do nothing");
+        }
         let has_hung_up = stop::listen_as_service()?;
         let for_tests = directory_for_tests(&mut options)?;
         options.log_levels = log_levels;
@@ -170,7 +185,7 @@ impl Serve {
     }
 
     /// Reads the file, then the variables, then `--set`, then the other arguments. A later value overrides an earlier one.
-    fn options(&self, global: &Global) -> Result<Options, Failure> {
+    fn options(&self, global: &Global) -> Result<(Options, Told), Failure> {
         let mut properties = Properties::default();
         let variables = std::env::vars_os().map(|(name, value)| {
             (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
@@ -207,15 +222,6 @@ impl Serve {
         }
         let mut options = Options::new("");
         let told = properties.apply(&mut options).map_err(|error| wrong(&error.to_string()))?;
-        if !told.without_effect.is_empty() {
-            tracing::info!(
-                "these settings have no effect here: {}",
-                told.without_effect.join(", ")
-            );
-        }
-        if !told.unknown.is_empty() {
-            tracing::warn!(settings = ?told.unknown, "Kafka has no such settings, and they do nothing");
-        }
         self.secured.set(&mut options.security);
         for listener in &mut options.more_listeners {
             listener.sasl |= self.secured.sasl();
@@ -238,8 +244,33 @@ impl Serve {
             options.dir = dir;
         }
         check(&options, &told.without_host, is_insecure)?;
-        Ok(options)
+        Ok((options, told))
     }
+}
+
+/// Prints what `--check` finds.
+fn report(options: &Options, told: &Told, out: &mut Output) -> Result<Exit, Failure> {
+    let mut differences = loglane_broker::check(options).map_err(failure)?;
+    for (names, what) in [
+        (&told.without_effect, "these settings have no effect"),
+        (&told.unknown, "Kafka does not have these settings either"),
+    ] {
+        if !names.is_empty() {
+            differences.push(format!("{what}: {}", names.join(", ")));
+        }
+    }
+    let id = options.node_id;
+    out.item(
+        || {
+            let lines: String = differences.iter().map(|line| format!("\n- {line}")).collect();
+            format!(
+                "Loglane can take the place of broker {id}.{}{lines}",
+                if lines.is_empty() { "" } else { " What differs:" }
+            )
+        },
+        || serde_json::json!({ "node_id": id, "differences": differences }),
+    )?;
+    Ok(Exit::Done)
 }
 
 /// If the user has named no directory, makes one that is removed when the process ends.

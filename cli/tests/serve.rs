@@ -112,3 +112,36 @@ fn users_are_made_with_a_password_from_stdin_and_open_the_way_to_other_machines(
     let tls = ["serve", "--tls-cert", "none.pem", "--listen", "127.0.0.1:0"];
     fails(&run(dir.path(), &tls), 1, &["none.pem", "--tls-key"]);
 }
+
+#[test]
+fn variables_hold_with_a_flag_and_sighup_does_not_end_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let with_variables = |args: &[&str]| {
+        let mut command = rig::loglane(dir.path());
+        command.args(args).env("CLUSTER_ID", "TheClusterAAAAAAAAAAAA");
+        command.env("KAFKA_LISTENERS", "PLAINTEXT://127.0.0.1:0").env("KAFKA_CFG_NODE_ID", "7");
+        command
+    };
+    let unread = with_variables(&["serve", "--check"]).output().unwrap();
+    assert!(
+        ok(&unread).contains("broker 1.") && rig::stderr(&unread).contains("KAFKA_CFG_NODE_ID")
+    );
+    assert!(
+        ok(&with_variables(&["serve", "--check", "--from-env"]).output().unwrap())
+            .contains("broker 7.")
+    );
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
+
+    let mut serve = with_variables(&["serve", "--from-env"]);
+    let piped = std::process::Stdio::piped;
+    let mut serve =
+        rig::Killed(serve.env_remove("RUST_LOG").stdout(piped()).stderr(piped()).spawn().unwrap());
+    BufReader::new(serve.0.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
+    let id = std::fs::read_to_string(dir.path().join("loglane-cluster.properties")).unwrap();
+    assert_eq!(id, "cluster.id=TheClusterAAAAAAAAAAAA\n");
+    serve.signal(Signal::HUP);
+    let mut log = BufReader::new(serve.0.stderr.take().unwrap()).lines();
+    assert!(log.any(|line| line.unwrap().contains("reloading certificates")));
+    serve.signal(Signal::TERM);
+    assert_eq!(serve.0.wait().unwrap().code(), Some(0));
+}

@@ -19,6 +19,7 @@
 //! | `metadata_listener.rs` | who is told what the log says |
 //! | `image.rs` | what all of its records come to |
 //! | `registration.rs`, `lifecycle.rs` | the broker comes, stays and leaves |
+//! | `inspect.rs` | reads the metadata without coming |
 //! | `replicas/` | partitions that this broker has, and what it does with them |
 //! | `fetchers/` | copies what other brokers lead |
 //! | `txn_verification.rs` | asks the coordinators of transactions whether producers may write here |
@@ -38,6 +39,7 @@ mod dirs;
 mod fetchers;
 mod forward;
 pub(crate) mod image;
+mod inspect;
 mod last_run;
 mod lifecycle;
 mod markers;
@@ -59,6 +61,7 @@ mod txn_verification;
 pub(crate) use connection::{Address, ClientSecurity, Connection, NodeApiVersions};
 pub(crate) use dirs::Dir;
 pub(crate) use image::{Image, Published};
+pub(crate) use inspect::inspect;
 pub(crate) use markers::TxnMarkerRequest;
 pub(crate) use metadata_listener::{Fault, MetadataListener};
 pub(crate) use node::Node;

@@ -16,8 +16,9 @@ use loglane_protocol::messages::{
 };
 use loglane_protocol::{Request, ResponseError as Code, StrBytes};
 use std::io::{self, ErrorKind};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What this broker can work with: a feature of Kafka, and its lowest and highest level.
 pub(crate) const FEATURES: &[(&str, i16, i16)] = &[
@@ -52,18 +53,10 @@ pub(super) fn register(
     request: &BrokerRegistrationRequest,
 ) -> Result<i64, Error> {
     let until = runtime::now() + membership.registration_timeout;
-    let versions = ApiVersionsRequest::default()
-        .with_client_software_name(StrBytes::from_static_str("loglane"))
-        .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
     let mut told = false;
     loop {
         // A registration replaces the one before it, which costs the broker its place in the ELR. So an old controller gets none.
-        let apis = line.call(&versions, until).map_err(unanswered)?.api_keys;
-        let heartbeats = apis.iter().find(|api| api.api_key == BrokerHeartbeatRequest::KEY);
-        if heartbeats.is_none_or(|versions| versions.max_version < CORDONS) {
-            let why = "the controllers do not know which directories take no partitions";
-            return Err(Error::cluster(why, LATER));
-        }
+        check_versions(line, until)?;
         let response = line.call(request, until).map_err(unanswered)?;
         let api_versions = controllers.api_versions();
         let code = response.error_code;
@@ -103,6 +96,47 @@ pub(super) fn register(
             );
         }
     }
+}
+
+/// Whether a registration would pass, as far as the controllers tell without one.
+pub(super) fn check(
+    line: &mut ControllerChannel,
+    controllers: &Controllers,
+    until: Instant,
+) -> Result<(), Error> {
+    check_versions(line, until)?;
+    let api_versions = controllers.api_versions();
+    match api_versions
+        .features
+        .iter()
+        .all(|(name, level)| *level == 0 || levels_of(name).contains(level))
+    {
+        true => Ok(()),
+        false => Err(unsupported(
+            &api_versions,
+            controllers.leader().map(|leader| leader.address).as_ref(),
+        )),
+    }
+}
+
+fn check_versions(line: &mut ControllerChannel, until: Instant) -> Result<(), Error> {
+    let versions = ApiVersionsRequest::default()
+        .with_client_software_name(StrBytes::from_static_str("loglane"))
+        .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
+    let apis = line.call(&versions, until).map_err(unanswered)?.api_keys;
+    let heartbeats = apis.iter().find(|api| api.api_key == BrokerHeartbeatRequest::KEY);
+    match heartbeats.is_some_and(|versions| versions.max_version >= CORDONS) {
+        true => Ok(()),
+        false => Err(Error::cluster(
+            "the controllers do not know which directories take no partitions",
+            LATER,
+        )),
+    }
+}
+
+/// The levels of a feature that this broker has.
+fn levels_of(feature: &str) -> RangeInclusive<i16> {
+    FEATURES.iter().find(|(known, ..)| *known == feature).map_or(0..=0, |(_, min, max)| *min..=*max)
 }
 
 fn unanswered(why: io::Error) -> Error {
@@ -185,8 +219,7 @@ fn refusal(
 fn unsupported(api_versions: &NodeApiVersions, controller: Option<&(String, u16)>) -> Error {
     let (mut levels, mut off) = (Vec::new(), String::new());
     for (name, level) in api_versions.features.iter().filter(|(_, level)| **level != 0) {
-        let known = FEATURES.iter().find(|(known, ..)| known == name);
-        let (min, max) = known.map_or((0, 0), |(_, min, max)| (*min, *max));
+        let (min, max) = levels_of(name).into_inner();
         if !(min..=max).contains(level) {
             levels.push(format!("{name}={level}"));
             off.push_str(&format!(" --feature {name}={max}"));

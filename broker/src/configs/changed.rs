@@ -23,6 +23,11 @@ pub(crate) fn holds_at_once(options: &Options, name: &str) -> bool {
         || name == CORDONED && options.joins_cluster()
 }
 
+/// True for a dynamic setting that holds when the broker has started with it.
+pub(crate) fn holds(options: &Options, name: &str) -> bool {
+    holds_at_once(options, name) || !options.joins_cluster() && holds_after_a_start(name)
+}
+
 /// Whether the broker has the listener that a name begins with, or connects to it.
 fn listens_as(options: &Options, name: &str) -> bool {
     let Some((listener, _)) = of_one_listener(name) else { return false };
@@ -54,13 +59,9 @@ pub(crate) fn is_of_store(name: &str) -> bool {
 }
 
 /// Writes to the log which dynamic settings do not hold. Values are left out, since some are secret.
-pub(crate) fn tell_of_unserved(
-    options: &Options,
-    changed: [(Source, &Values); 2],
-    holds: impl Fn(&str) -> bool,
-) {
+pub(crate) fn tell_of_unserved(options: &Options, changed: [(Source, &Values); 2]) {
     let names = changed.iter().flat_map(|(_, values)| values.keys());
-    let names: Vec<&str> = names.map(String::as_str).filter(|name| !holds(name)).collect();
+    let names: Vec<&str> = names.map(String::as_str).filter(|name| !holds(options, name)).collect();
     if !names.is_empty() {
         tracing::warn!(
             settings = names.join(","),

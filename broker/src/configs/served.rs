@@ -86,7 +86,7 @@ impl Checked {
     }
 
     /// The names of the settings that are not served, as one word. `None` if all are.
-    pub(super) fn paused_by(&self) -> Option<String> {
+    pub(crate) fn paused_by(&self) -> Option<String> {
         let word = |name: &String| -> String {
             let plain =
                 name.chars().map(|c| if c.is_ascii_graphic() && c != ',' { c } else { '?' });

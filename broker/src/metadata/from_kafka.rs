@@ -5,7 +5,7 @@
 #![forbid(unsafe_code)]
 
 use super::cluster::{Cluster, files};
-use crate::cluster::image::{Policies, Topic};
+use crate::cluster::image::{Image, Policies, Topic};
 use crate::configs::resource::{GROUP, TOPIC};
 use crate::configs::{self, Checked, Defaults, OfGroups, Remembered, Start, Values};
 use crate::security::{Quotas, Users, rules_of};
@@ -74,19 +74,21 @@ impl Takeover {
         let changed = match &cluster {
             Some(cluster) => {
                 let changed = cluster.image().policies.of_broker(id);
-                let holds = |name: &str| {
-                    configs::holds_at_once(options, name) || configs::holds_after_a_start(name)
-                };
-                configs::tell_of_unserved(options, changed, holds);
+                configs::tell_of_unserved(options, changed);
                 changed.map(|(_, values)| {
                     let mut values = values.clone();
-                    values.retain(|name, _| holds(name));
+                    values.retain(|name, _| configs::holds(options, name));
                     values
                 })
             }
             None => [remembered.of_broker, remembered.of_all_brokers],
         };
         Ok(Takeover { files, cluster, is_new, changed })
+    }
+
+    /// Kafka's metadata, if it has something new.
+    pub(crate) fn image(&self) -> Option<&Image> {
+        self.cluster.as_ref().map(Cluster::image)
     }
 
     /// Puts the dynamic settings into the options that hold only from a start on. Kafka passes over a value that it cannot read.
