@@ -9,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 2
 [ -e .git ] || { echo 'SKIPPED the linters: this is no clone, so git cannot list the files' >&2; exit 0; }
 export PYTHONDONTWRITEBYTECODE=1
 
-quick=(workflows shell python go-format go java rust-format links)
+quick=(workflows shell python go-format go java rust-format links alerts)
 outside=(go-outside rust-outside)
 # Workspaces of their own, which `cargo fmt --all` and clippy do not see from the root.
 other_workspaces=(benches/compare benches/hot fuzz)
@@ -94,6 +94,10 @@ lint() {
                 failed=1
         done
         return $failed
+        ;;
+    alerts)
+        has promtool 'Debian: prometheus' || return 0
+        promtool test rules tests/monitoring/alerts.yml
         ;;
     links) has python3 'Debian: python3' || return 0; tests/tools/links.py ;;
     *) echo "linters: there is no $1; there are: ${quick[*]} ${outside[*]}" >&2; return 1 ;;

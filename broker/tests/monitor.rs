@@ -200,3 +200,23 @@ fn a_member_shows_what_is_wrong_with_replication_and_is_ready_only_in_sync() {
     assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("1 of 1 replicas"), "{answer}");
     server.stop().unwrap();
 }
+
+#[test]
+fn alerts_and_the_dashboard_name_metrics_that_exist_and_each_alert_has_its_advice() {
+    let alerts = include_str!("../../packages/monitoring/alerts.yml");
+    let dashboard = include_str!("../../packages/monitoring/dashboard.json");
+    serde_json::from_str::<serde_json::Value>(dashboard).unwrap();
+    let known: Vec<String> = loglane_broker::metrics().into_iter().map(|(name, ..)| name).collect();
+    let words = [alerts, dashboard]
+        .into_iter()
+        .flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    for name in words.filter(|word| word.starts_with("loglane_")) {
+        assert!(known.iter().any(|known| known == name.trim_end_matches("_bucket")), "{name}");
+    }
+    for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
+        assert!(
+            include_str!("../../docs/OPERATIONS.md").contains(&format!("| `{alert}` |")),
+            "{alert}"
+        );
+    }
+}
