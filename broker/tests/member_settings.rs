@@ -19,10 +19,10 @@ use client::{Client, text, until};
 use loglane::Uuid;
 use loglane_broker::Server;
 use loglane_protocol::ResponseError as Code;
-use loglane_protocol::messages::IncrementalAlterConfigsRequest;
 use loglane_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
+use loglane_protocol::messages::{IncrementalAlterConfigsRequest, RegisterControllerRecord};
 use scripted::Controller;
 use settings::{BROKER, TOPIC};
 
@@ -84,6 +84,13 @@ fn a_broker_with_the_id_of_a_voter_does_not_fetch_as_that_voter() {
         Server::start(controller.options_with(dir.path(), &voters)).unwrap().stop().unwrap();
         assert_eq!(controller.state().fetchers, [fetches_as].into());
     }
+    let (dir, controller) = (tempfile::tempdir().unwrap(), Controller::start());
+    controller.state().add(RegisterControllerRecord::default().with_controller_id(1));
+    let server = Server::start(controller.options(dir.path())).unwrap();
+    controller.state().fetchers.clear();
+    until("it fetches again", || !controller.state().fetchers.is_empty());
+    assert_eq!(controller.state().fetchers, [-1].into());
+    server.stop().unwrap();
 }
 
 #[test]

@@ -25,6 +25,11 @@ pub(crate) trait MetadataListener: Send {
     /// The level of `kraft.version`, which is only in control records.
     fn kraft_version(&mut self, level: i16);
 
+    /// Whether a controller has registered with this id.
+    fn has_controller(&self, _id: i32) -> bool {
+        false
+    }
+
     /// Lets requests see what was handed on.
     fn publish(&mut self);
 }

@@ -152,7 +152,7 @@ impl ClusterBroker {
         let running = Running::new(threads, &end);
         let (image, follower) = image::new(told);
         let applied = Applied::new();
-        // The fetches of a broker with a voter's id would commit records that the voter does not have.
+        // The fetcher does the same for a voter that has registered. One that the settings name may not have.
         let observer = if membership.voters.contains(&node.id) {
             Arc::new(node.anonymous())
         } else {

@@ -153,6 +153,10 @@ impl<F: Fn(&Policies) + Send> MetadataListener for Loader<F> {
         self.building().image.set_feature(KRAFT_VERSION, level);
     }
 
+    fn has_controller(&self, id: i32) -> bool {
+        self.log.image.controllers.contains(&id)
+    }
+
     fn publish(&mut self) {
         let image = self.log.committed();
         if !Arc::ptr_eq(&image.policies, &self.published.load().policies) {

@@ -35,7 +35,7 @@ use crate::endpoint::Endpoint;
 use loglane_protocol::messages::register_broker_record::BrokerEndpoint;
 use loglane_protocol::messages::{BrokerId, MetadataRecord, RegisterBrokerRecord};
 use nodes::{Nodes, registered};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use topics::Topics;
 
@@ -48,6 +48,8 @@ pub(crate) struct Image {
     pub(crate) end_offset: i64,
     pub(crate) topics: Topics,
     pub(crate) nodes: Arc<Nodes>,
+    /// The ids under which controllers have registered.
+    controllers: Arc<BTreeSet<i32>>,
     /// The levels of the cluster's features.
     pub(crate) features: Arc<BTreeMap<String, i16>>,
     pub(crate) policies: Arc<Policies>,
@@ -116,6 +118,9 @@ impl Image {
                 let nodes = self.nodes_mut();
                 registered(nodes, record.broker_id, record.broker_epoch)?.change(&record);
             }
+            M::RegisterController(record) => {
+                Arc::make_mut(&mut self.controllers).insert(record.controller_id);
+            }
             M::FeatureLevel(record) => self.set_feature(&record.name, record.feature_level),
             M::Config(_)
             | M::UserScramCredential(_)
@@ -131,7 +136,6 @@ impl Image {
             | M::ProducerIds(_)
             | M::NoOp(_)
             | M::ZkMigrationState(_)
-            | M::RegisterController(_)
             | M::UnregisterController(_)
             | M::BeginTransaction(_)
             | M::EndTransaction(_)

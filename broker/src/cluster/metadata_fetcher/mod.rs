@@ -149,6 +149,11 @@ impl<F: MetadataListener> MetadataFetcher<F> {
 
     /// Asks for what is new, and hands on what is committed.
     fn round(&mut self) -> Result<(), FetchError> {
+        // A fetch under the id of a voter would commit records that the voter does not have. Its registration is committed, so it is known here
+        // before a fetch gets past the high watermark.
+        if self.follower.has_controller(self.node.id) {
+            self.node = Arc::new(self.node.anonymous());
+        }
         if self.address.is_none() {
             self.address = Some(Search::new(&self.node, &self.controllers, self.request()).run()?);
         }
