@@ -96,7 +96,7 @@ pub use error::Error;
 
 pub use listener::Listener;
 pub use monitor::metrics;
-pub use properties::{Environment, Properties, Told};
+pub use properties::{CombinedNode, Environment, Properties, Told};
 pub use security::{ClientCertificate, Mechanism, SecurityOptions, Users};
 pub use server::Server;
 #[doc(hidden)]

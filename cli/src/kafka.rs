@@ -4,6 +4,7 @@
 
 mod bootstrap;
 mod leave;
+mod split;
 
 use crate::Global;
 use crate::failure::{Exit, Failure};
@@ -34,6 +35,10 @@ pub(crate) enum Kafka {
     Adopt(Adopt),
     /// Take the directory of a cluster's broker out of its cluster, so that other commands can write to it
     Leave(leave::Leave),
+    /// Let Kafka go on as the controller of a stopped node that is a broker and a controller, so that Loglane can be its broker
+    Split(split::Combined),
+    /// Undo `split`, when both processes are stopped
+    Merge(split::Combined),
 }
 
 /// A Kafka broker does not serve topics that its cluster does not know. This command writes the topics of a directory
@@ -64,6 +69,8 @@ impl Kafka {
         match self {
             Kafka::Adopt(command) => command.run(global, out),
             Kafka::Leave(command) => command.run(global, out),
+            Kafka::Split(node) => node.split(out),
+            Kafka::Merge(node) => node.merge(out),
         }
     }
 }

@@ -145,3 +145,43 @@ fn variables_hold_with_a_flag_and_sighup_does_not_end_it() {
     serve.signal(Signal::TERM);
     assert_eq!(serve.0.wait().unwrap().code(), Some(0));
 }
+
+#[test]
+fn a_combined_node_is_split_and_merged_with_its_metadata_log_in_one_place() {
+    let home = tempfile::tempdir().unwrap();
+    let (dir, config) = (home.path().join("data"), home.path().join("server.properties"));
+    std::fs::create_dir_all(dir.join("__cluster_metadata-0")).unwrap();
+    for name in ["__cluster_metadata-0/quorum-state", "meta.properties"] {
+        std::fs::write(dir.join(name), name).unwrap();
+    }
+    let file = format!(
+        "# a comment \\\nprocess.roles=broker,controller\r\nlisteners=A://:1,\\\n  C://:2\nadvertised.listeners=A://a:1\n\
+         controller.listener.names=C\nlog.dirs={}",
+        dir.display()
+    );
+    std::fs::write(&config, file).unwrap();
+    let kafka = |command| run(&dir, &["kafka", command, "--config", config.to_str().unwrap()]);
+    for _ in 0..2 {
+        assert!(ok(&kafka("split")).contains("controller/controller.properties"));
+    }
+    let written = std::fs::read_to_string(dir.join("controller/controller.properties")).unwrap();
+    let settings: Vec<&str> = written.lines().filter(|line| line.contains('=')).collect();
+    let of_dir = format!("log.dirs={}/controller", dir.display());
+    assert_eq!(
+        settings,
+        ["controller.listener.names=C", "process.roles=controller", &of_dir, "listeners=C://:2"]
+    );
+    assert!(
+        dir.join("controller/__cluster_metadata-0/quorum-state").exists()
+            && dir.join("__cluster_metadata-0").is_file()
+    );
+
+    fails(&kafka("merge"), 1, &["loglane recover"]);
+    std::fs::write(dir.join(".kafka_cleanshutdown"), "").unwrap();
+    for _ in 0..2 {
+        ok(&kafka("merge"));
+    }
+    assert!(
+        dir.join("__cluster_metadata-0/quorum-state").exists() && !dir.join("controller").exists()
+    );
+}

@@ -8,12 +8,14 @@
 //! | `providers.rs` | values from variables, files and directories |
 //! | `listeners.rs` | where the broker listens, and where clients connect to |
 //! | `roles.rs` | whether the broker can play the part that the settings give this node |
+//! | `combined.rs` | the controller's part of a node that is a broker and a controller |
 //! | `membership.rs` | the Apache Kafka cluster that the broker joins |
 //!
 //! `configs/broker.rs` has the settings that do something here, `configs/defaults.rs` those that topics take over.
 
 #![forbid(unsafe_code)]
 
+mod combined;
 mod environment;
 mod listeners;
 mod membership;
@@ -22,6 +24,7 @@ mod providers;
 mod roles;
 mod text;
 
+pub use combined::CombinedNode;
 pub use environment::Environment;
 pub(crate) use text::parse;
 

@@ -32,8 +32,7 @@ pub(super) fn of(given: &Given) -> Result<Role, String> {
             None => Ok(Role::OwnController),
             Some((setting, other)) => Err(format!(
                 "process.roles=broker,controller: {setting} names another controller, {other}, and Loglane cannot be a voter of a quorum. \
-                 Leave this node to Apache Kafka, or let Kafka run its controller as a node of its own and start Loglane with \
-                 process.roles=broker"
+                 `loglane kafka split` lets Apache Kafka go on as the controller of this node, and Loglane as its broker"
             )),
         },
         ["controller"] => Err("process.roles=controller: Loglane is a broker, and cannot be a controller. Leave this node to Apache Kafka, \
