@@ -55,14 +55,15 @@ class Cluster implements AutoCloseable {
     void secure() {
         protocol = "SASL_SSL";
         Path certificates = Path.of("broker/tests/certificates").toAbsolutePath();
-        ofClients.putAll(Map.of("ssl.truststore.type", "PEM", "ssl.truststore.location", certificates + "/ca.pem"));
+        ofClients.putAll(Map.of("ssl.truststore.type", "PKCS12", "ssl.truststore.location", certificates + "/ca.p12", "ssl.truststore.password", "store-secret"));
         settings.put("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
         settings.put("super.users", "User:admin;User:ANONYMOUS");
         for (Node broker : brokers) {
             broker.settings.putAll(ofClients);
             broker.settings.putAll(Map.of(
-                "ssl.keystore.type", "PEM",
-                "ssl.keystore.location", certificates + "/server.pem",
+                "ssl.keystore.type", "PKCS12",
+                "ssl.keystore.location", certificates + "/server.p12",
+                "ssl.keystore.password", "store-secret",
                 "inter.broker.listener.name", protocol,
                 "listener.security.protocol.map", "CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL",
                 "sasl.enabled.mechanisms", "PLAIN",
@@ -88,6 +89,23 @@ class Cluster implements AutoCloseable {
             String listener = protocol + "://" + node.address();
             if (controllers.isEmpty()) start(node, "broker,controller", listener + ",CONTROLLER://" + own, "--standalone");
             else start(node, "broker", listener, "--no-initial-controllers");
+        }
+        admin = Admin.create(client("request.timeout.ms", 5_000));
+        awaitBrokers(brokers.size());
+        return this;
+    }
+
+    /** Starts each broker as a voter too. A static quorum has its voters in the settings, and a dynamic one in its log. */
+    Cluster startCombined(boolean isStatic) throws Exception {
+        controllers.clear();
+        var ports = brokers.stream().map(_ -> Node.freePort()).toList();
+        var voters = brokers.stream().map(node -> node.id + "@127.0.0.1:" + ports.get(node.id - 1)).toList();
+        if (isStatic) settings.put("controller.quorum.voters", String.join(",", voters));
+        else settings.put("controller.quorum.bootstrap.servers", String.join(",", voters).replaceAll("\\d+@", ""));
+        String initial = "--initial-controllers=" + String.join(",", voters.stream().map(voter -> voter + ":" + Uuid.randomUuid()).toList());
+        for (Node node : brokers) {
+            String listeners = protocol + "://" + node.address() + ",CONTROLLER://127.0.0.1:" + ports.get(node.id - 1);
+            start(node, "broker,controller", listeners, isStatic ? "--ignore-formatted" : initial);
         }
         admin = Admin.create(client("request.timeout.ms", 5_000));
         awaitBrokers(brokers.size());

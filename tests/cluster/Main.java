@@ -30,6 +30,7 @@ public class Main {
                 disks.powerCuts();
             }
             case "replace" -> Operations.replace(new Cluster(work));
+            case "combined" -> Operations.combined(new Cluster(work));
             case "controllers" -> Operations.controllers(new Cluster(work));
             case "racks" -> Operations.racks(new Cluster(work));
             case "tools" -> Transcript.compare(work, Operations::tools);

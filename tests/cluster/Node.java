@@ -25,6 +25,8 @@ class Node {
     String kind;
     /** These let a JVM start quickly. A measurement needs others. */
     List<String> jvm = List.of("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx512m");
+    /** Further arguments of `loglane serve`. */
+    List<String> arguments = List.of();
     Process process;
 
     Node(Path work, int id, String kind) throws IOException {
@@ -72,11 +74,20 @@ class Node {
     }
 
     void start() throws IOException {
-        String[] command = kind.equals("java")
-            ? java("-Dlog4j2.level=WARN", "kafka.Kafka", config())
-            : new String[] {System.getenv("PROGRAM"), "serve", "--config", config()};
-        var log = ProcessBuilder.Redirect.appendTo(home.resolve("log").toFile());
-        process = new ProcessBuilder(command).redirectErrorStream(true).redirectOutput(log).start();
+        process = launch("log", kind.equals("java") ? java("-Dlog4j2.level=WARN", "kafka.Kafka", config()) : serve());
+    }
+
+    /** The command that runs Loglane on the node's file. */
+    String[] serve(String... more) throws IOException {
+        var command = new ArrayList<>(List.of(System.getenv("PROGRAM"), "serve", "--config", config()));
+        command.addAll(arguments);
+        command.addAll(List.of(more));
+        return command.toArray(String[]::new);
+    }
+
+    /** Starts a process that writes to a file of the node's folder. */
+    Process launch(String log, String... command) throws IOException {
+        return new ProcessBuilder(command).redirectErrorStream(true).redirectOutput(ProcessBuilder.Redirect.appendTo(home.resolve(log).toFile())).start();
     }
 
     void signal(String name) throws Exception {

@@ -1,6 +1,7 @@
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ExecutionException;
@@ -8,6 +9,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.apache.kafka.clients.admin.NewPartitions;
+import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -16,7 +18,7 @@ import org.apache.kafka.common.errors.AuthorizationException;
 
 /** Scenarios in which operators change the cluster. */
 class Operations {
-    /** Java brokers with TLS, passwords, ACLs and two directories each are replaced one by one, and then put back. */
+    /** Java brokers with PKCS12 stores, passwords, ACLs and two directories each are replaced one by one, and then put back. */
     static void replace(Cluster cluster) throws Exception {
         cluster.secure();
         for (Node broker : cluster.brokers) {
@@ -26,6 +28,7 @@ class Operations {
         var traffic = new Traffic(cluster.start());
         for (String kind : List.of("loglane", "java")) {
             for (Node broker : cluster.brokers) {
+                if (kind.equals("loglane")) Main.say(Main.run(broker.serve("--check")));
                 cluster.restart(broker, "TERM", kind);
                 cluster.electPreferred();
                 traffic.awaitProgress();
@@ -37,6 +40,54 @@ class Operations {
             }
         }
         traffic.verify();
+    }
+
+    /** Three nodes that are broker and controller get Loglane as their broker one by one, and then Kafka again, as docs/CLUSTER.md says. */
+    static void combined(Cluster cluster) throws Exception {
+        cluster.secure();
+        cluster.brokers.forEach(node -> node.kind = "java");
+        var traffic = new Traffic(cluster.startCombined(Main.env("QUORUM", "dynamic").equals("static")));
+        var controllers = new ArrayList<Process>();
+        for (Node node : cluster.brokers) {
+            node.arguments = List.of("--set", "process.roles=broker");
+            Main.run(node.serve("--check"));
+            node.end("TERM");
+            Main.run(System.getenv("PROGRAM"), "kafka", "split", "--config", node.config());
+            String settings = node.dirs.getFirst().resolve("controller/controller.properties").toString();
+            controllers.add(node.launch("controller.log", node.java("-Dlog4j2.level=WARN", "kafka.Kafka", settings)));
+            startAs("loglane", node, cluster, traffic);
+        }
+        // The brokers with the ids of two voters that stand still must not make a majority.
+        int leader = cluster.admin.describeMetadataQuorum().quorumInfo().get().leaderId();
+        var others = controllers.stream().filter(one -> one != controllers.get(leader - 1)).map(one -> " " + one.pid()).toList();
+        Main.run("sh", "-c", "kill -STOP" + String.join("", others));
+        var created = cluster.admin.createTopics(List.of(new NewTopic("without-majority", 1, (short) 1))).all();
+        Thread.sleep(4_000);
+        Main.check(!created.isDone() || created.isCompletedExceptionally(), "one voter of three has committed a record");
+        Main.run("sh", "-c", "kill -CONT" + String.join("", others));
+        cluster.awaitHealth();
+        for (Node node : cluster.brokers) {
+            node.end("TERM");
+            controllers.getFirst().destroy();
+            controllers.removeFirst().waitFor();
+            Main.run(System.getenv("PROGRAM"), "kafka", "merge", "--config", node.config());
+            startAs("java", node, cluster, traffic);
+        }
+        traffic.verify();
+    }
+
+    private static void startAs(String kind, Node node, Cluster cluster, Traffic traffic) throws Exception {
+        cluster.awaitBrokers(cluster.brokers.size() - 1);
+        node.kind = kind;
+        node.start();
+        cluster.awaitHealth();
+        Main.until("all voters have caught up", () -> {
+            var quorum = cluster.admin.describeMetadataQuorum().quorumInfo().get();
+            return quorum.voters().stream().allMatch(voter -> voter.logEndOffset() >= quorum.highWatermark());
+        });
+        cluster.electPreferred();
+        traffic.awaitProgress();
+        Main.say("the broker of node " + node.id + " is " + kind);
     }
 
     /** Each broker is in a rack of its own, and leads one partition. A consumer in a rack gets the records of all partitions from the broker there. */
