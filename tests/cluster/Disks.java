@@ -76,18 +76,26 @@ class Disks {
     void full() throws Exception {
         produce(300).close();
         int id = cluster.partitions(TOPIC).getFirst().leader().id();
-        Path filler = cluster.brokers.get(id - 1).home.resolve("disk/filler");
-        new ProcessBuilder("dd", "if=/dev/zero", "of=" + filler, "bs=1M").redirectError(ProcessBuilder.Redirect.DISCARD).start().waitFor();
+        fill(cluster.brokers.get(id - 1));
         Main.until("broker " + id + " has left every ISR",
             () -> cluster.partitions(TOPIC).stream().flatMap(partition -> partition.isr().stream()).noneMatch(node -> node.id() == id));
         produce(300).close();
-        Files.delete(filler);
+        free(cluster.brokers.get(id - 1));
         Main.until("broker " + id + " leads again", () -> {
             cluster.electPreferred();
             return cluster.partitions(TOPIC).stream().anyMatch(partition -> partition.leader().id() == id);
         });
         verify();
         Main.say("broker " + id + " has handed its partitions over while its disk was full, and is back");
+    }
+
+    void fill(Node broker) throws Exception {
+        var command = new ProcessBuilder("dd", "if=/dev/zero", "of=" + broker.home.resolve("disk/filler"), "bs=1M");
+        command.redirectError(ProcessBuilder.Redirect.DISCARD).start().waitFor();
+    }
+
+    void free(Node broker) throws Exception {
+        Files.delete(broker.home.resolve("disk/filler"));
     }
 
     /** Sends until this many further records are acknowledged. Some are still under way when it returns. */

@@ -31,6 +31,8 @@ public class Main {
             }
             case "replace" -> Operations.replace(new Cluster(work));
             case "combined" -> Operations.combined(new Cluster(work));
+            case "alerts" -> Alerts.fireAndEnd(new Cluster(work));
+            case "tokens" -> new Tokens(work).tryAll();
             case "controllers" -> Operations.controllers(new Cluster(work));
             case "racks" -> Operations.racks(new Cluster(work));
             case "tools" -> Transcript.compare(work, Operations::tools);

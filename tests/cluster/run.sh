@@ -32,7 +32,9 @@ mkdir -p .cache/cluster
 
 for scenario in "$@"; do
     alone=()
-    if [ "$scenario" = power-cut ] || [ "$scenario" = bad-disks ]; then
+    [ "$scenario" != alerts ] || command -v prometheus >/dev/null || skip 'alerts needs prometheus'
+    [ "$scenario" != tokens ] || python3 -c 'import confluent_kafka' 2>/dev/null || skip 'tokens needs confluent-kafka from pip'
+    if [ "$scenario" = power-cut ] || [ "$scenario" = bad-disks ] || [ "$scenario" = alerts ]; then
         { [ "$(id -u)" = 0 ] && command -v xfs_io >/dev/null; } || skip "$scenario needs root and xfs_io (Debian: xfsprogs)"
         alone=(unshare --mount)
     fi
