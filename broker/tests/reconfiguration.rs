@@ -18,6 +18,8 @@ mod tls;
 
 use client::{Client, until};
 use loglane_broker::{Options, Properties, Server};
+use loglane_protocol::messages::DescribeConfigsRequest;
+use loglane_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use scripted::Controller;
 use settings::BROKER;
 use std::io::{Read, Write};
@@ -80,6 +82,17 @@ fn another_truststore_keeps_the_old_authority_out() {
         );
         assert_eq!(set(&server, NAME, Some("self-signed.pem")), 0);
         until("the new truststore holds", || who(&server) == [false, true]);
+        until("tools are told of it", || {
+            let request = DescribeConfigsRequest::default().with_resources(vec![
+                DescribeConfigsResource::default()
+                    .with_resource_type(BROKER)
+                    .with_resource_name(client::text("1"))
+                    .with_configuration_keys(None),
+            ]);
+            let told = Client::new(&server).call(&request, 4).results.remove(0).configs;
+            told.iter()
+                .any(|one| one.name.as_str() == NAME && one.is_sensitive && one.value.is_none())
+        });
         let kept = dir.join("loglane-defaults.json");
         let is_private = kept.metadata().unwrap().permissions().mode() & 0o077 == 0;
         assert!(is_private || !std::fs::read_to_string(kept).unwrap().contains(NAME));

@@ -24,6 +24,7 @@ use loglane_protocol::messages::{
     DescribeConfigsRequest, DescribeConfigsResponse, ListConfigResourcesRequest,
     ListConfigResourcesResponse,
 };
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The largest number of groups whose settings one request gets. Any name has the defaults, so what the broker has is no limit for these.
@@ -51,11 +52,17 @@ pub(super) fn describe(broker: &Arc<Broker>, from: Request<DescribeConfigsReques
             match settings {
                 Ok(settings) => {
                     let asked = resource.configuration_keys.as_ref();
-                    let is_asked = |setting: &Setting| {
-                        asked.is_none_or(|keys| keys.iter().any(|key| key.as_str() == setting.name))
+                    let is_asked = |name: &str| {
+                        asked.is_none_or(|keys| keys.iter().any(|key| key.as_str() == name))
                     };
-                    let shown = settings.into_iter().filter(is_asked);
-                    result.with_configs(shown.map(|setting| shown_as(setting, &request)).collect())
+                    let shown = settings.into_iter().filter(|setting| is_asked(setting.name));
+                    let shown = shown.map(|setting| shown_as(setting, &request));
+                    let more =
+                        (kind == BROKER).then(|| of_listeners(broker, name)).into_iter().flatten();
+                    let more = more.filter(|(name, _)| is_asked(name));
+                    let more = more
+                        .map(|(name, setting)| shown_as(setting, &request).with_name(name.into()));
+                    result.with_configs(shown.chain(more).collect())
                 }
                 Err(why) => refused!(result, why),
             }
@@ -108,6 +115,16 @@ fn of_brokers(broker: &Broker, name: &str) -> Result<Vec<Setting>, Refused> {
         }
     }
     Ok(all)
+}
+
+/// The dynamic settings of single listeners, by their whole names. Tools delete only what they find here.
+fn of_listeners(broker: &Broker, name: &str) -> BTreeMap<String, Setting> {
+    let [own, of_all] = broker.controller.broker_settings().unwrap_or_default();
+    let mut all = configs::changed_of_listeners(Source::ChangedForAll, &of_all);
+    if !name.is_empty() {
+        all.extend(configs::changed_of_listeners(Source::Changed, &own));
+    }
+    all
 }
 
 fn shown_as(setting: Setting, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {

@@ -3,7 +3,8 @@
 #![forbid(unsafe_code)]
 
 use super::{Defaults, Options, Setting, Source, Values, broker, kafka};
-use crate::security::of_one_listener;
+use crate::security::{of_one_listener, without_mechanism};
+use std::collections::BTreeMap;
 
 pub(crate) const CORDONED: &str = "cordoned.log.dirs";
 
@@ -91,6 +92,18 @@ pub(crate) fn add_changed(all: &mut Vec<Setting>, source: Source, values: &Value
             None => all.push(changed_setting(name, source, value)),
         }
     }
+}
+
+/// The dynamic settings that begin with `listener.name.`, by their whole names.
+pub(crate) fn changed_of_listeners(source: Source, values: &Values) -> BTreeMap<String, Setting> {
+    let all = values.iter().filter_map(|(whole, value)| {
+        let name = kafka::find(without_mechanism(of_one_listener(whole)?.1))?.name;
+        Some((
+            whole.clone(),
+            changed_setting(name, source, (!is_secret(name)).then(|| value.clone())),
+        ))
+    });
+    all.collect()
 }
 
 /// A setting that has no value but the one that somebody has set.

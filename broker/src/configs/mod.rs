@@ -46,8 +46,8 @@ pub use broker::settings;
 pub(crate) use broker::{of_broker, set, set_for};
 pub(crate) use change::{Change, Stored, change};
 pub(crate) use changed::{
-    CORDONED, add_changed, changed_setting, holds, holds_after_a_start, holds_at_once, is_of_store,
-    limits_connections, tell_of_unserved,
+    CORDONED, add_changed, changed_of_listeners, changed_setting, holds, holds_after_a_start,
+    holds_at_once, is_of_store, limits_connections, tell_of_unserved,
 };
 pub(crate) use defaults::Defaults;
 pub(crate) use dynamic::Dynamic;
