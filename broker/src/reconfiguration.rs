@@ -146,6 +146,21 @@ impl Reconfiguration {
             .collect()
     }
 
+    /// Fails a start at which a dynamic truststore cannot be used. That of the file would let in whom somebody has shut out.
+    pub(crate) fn check_trust(&self) -> Result<(), Error> {
+        let [own, _] = &self.applied.lock().levels;
+        for (listener, files) in self.incoming() {
+            let changed = stores(own, listener);
+            if !files.is_current() && changed.keys().any(|name| name.starts_with("ssl.truststore."))
+            {
+                files.check(&changed).map_err(|why| {
+                    Error::Tls(format!("the dynamic stores of the listener {listener}: {why}"))
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn has_certificates(&self) -> bool {
         self.incoming().count() + self.outgoing().count() > 0
     }

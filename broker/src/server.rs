@@ -156,6 +156,7 @@ impl Server {
                 (Arc::clone(&local) as _, Some(local))
             }
         };
+        reconfiguration.check_trust()?;
         let memory = Memory::new(options.requests_bytes_max);
         let context = Arc::new(Context {
             options,

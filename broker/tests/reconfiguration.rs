@@ -17,7 +17,7 @@ mod settings;
 mod tls;
 
 use client::{Client, until};
-use loglane_broker::{Options, Properties, Server};
+use loglane_broker::{Error, Options, Properties, Server};
 use loglane_protocol::messages::DescribeConfigsRequest;
 use loglane_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use scripted::Controller;
@@ -38,7 +38,7 @@ fn is_served<S: Read + Write>(mut client: Client<S>) -> bool {
 }
 
 /// Runs a test on a single broker and on a member. It gets what starts the broker, again and again on one directory.
-fn on_both(test: impl Fn(&dyn Fn() -> Server, &Path)) {
+fn on_both(test: impl Fn(&dyn Fn() -> Result<Server, Error>, &Path)) {
     let file = format!(
         "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0\nssl.client.auth=required\nssl.keystore.location={}\nssl.truststore.location={}\n",
         certificate("server.pem").display(),
@@ -51,7 +51,7 @@ fn on_both(test: impl Fn(&dyn Fn() -> Server, &Path)) {
             let (mut properties, mut options) = (Properties::default(), Options::new(dir.path()));
             properties.read(format!("{of_member}{file}").as_bytes()).unwrap();
             properties.apply(&mut options).unwrap();
-            Server::start(options).unwrap()
+            Server::start(options)
         };
         test(&start, dir.path());
     }
@@ -73,7 +73,7 @@ fn another_truststore_keeps_the_old_authority_out() {
                 &[(name, path.as_ref().and_then(|path| path.to_str()))],
             )
         };
-        let server = start();
+        let server = start().unwrap();
         assert_eq!(who(&server), [true, false]);
         assert_eq!(set(&server, NAME, Some("missing.pem")), INVALID_REQUEST);
         assert_eq!(
@@ -98,7 +98,7 @@ fn another_truststore_keeps_the_old_authority_out() {
         assert!(is_private || !std::fs::read_to_string(kept).unwrap().contains(NAME));
         server.stop().unwrap();
 
-        let server = start();
+        let server = start().unwrap();
         assert_eq!(who(&server), [false, true]);
         assert_eq!(set(&server, NAME, None), 0);
         until("the file holds again", || who(&server) == [true, false]);
@@ -109,7 +109,7 @@ fn another_truststore_keeps_the_old_authority_out() {
 #[test]
 fn limits_of_connections_change_and_what_is_not_served_is_refused() {
     on_both(|start, _| {
-        let server = start();
+        let server = start().unwrap();
         let mut admin = Client::new(&server);
         const NAME: &str = "max.connections.per.ip.overrides";
         assert_eq!(admin.alter(BROKER, "", &[(NAME, Some("127.0.0.1:1"))]), 0);
@@ -135,4 +135,18 @@ fn a_member_tells_its_controllers_of_a_cordon() {
         until("a heartbeat tells it", || controller.state().is_cordoned == value.is_some());
     }
     server.stop().unwrap();
+}
+
+#[test]
+fn a_broker_does_not_start_with_the_old_truststore_when_the_new_one_is_gone() {
+    on_both(|start, dir| {
+        let path = dir.join("trusted.pem");
+        std::fs::copy(certificate("self-signed.pem"), &path).unwrap();
+        let server = start().unwrap();
+        let change = [("listener.name.ssl.ssl.truststore.location", path.to_str())];
+        assert_eq!(Client::new(&server).alter(BROKER, "1", &change), 0);
+        server.stop().unwrap();
+        std::fs::remove_file(path).unwrap();
+        assert!(start().map(drop).unwrap_err().to_string().contains("trusted.pem"));
+    });
 }
