@@ -17,15 +17,18 @@ mod settings;
 mod tls;
 
 use client::{Client, until};
-use loglane_broker::{Error, Options, Properties, Server};
+use loglane_broker::{Error, LogLevels, Options, Properties, Server};
 use loglane_protocol::messages::DescribeConfigsRequest;
 use loglane_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use scripted::Controller;
 use settings::BROKER;
+use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 use tls::{certificate, connect};
+use tracing::level_filters::LevelFilter;
 
 const INVALID_REQUEST: i16 = 42;
 
@@ -149,4 +152,45 @@ fn a_broker_does_not_start_with_the_old_truststore_when_the_new_one_is_gone() {
         std::fs::remove_file(path).unwrap();
         assert!(start().map(drop).unwrap_err().to_string().contains("trusted.pem"));
     });
+}
+
+#[derive(Debug, Default)]
+struct Levels(Mutex<BTreeMap<String, Option<LevelFilter>>>);
+
+impl LogLevels for Levels {
+    fn level(&self, target: &str) -> LevelFilter {
+        self.0.lock().unwrap().get(target).copied().flatten().unwrap_or(LevelFilter::WARN)
+    }
+
+    fn set_level(&self, target: &str, level: Option<LevelFilter>) {
+        self.0.lock().unwrap().insert(target.to_owned(), level);
+    }
+}
+
+#[test]
+fn a_member_changes_the_levels_of_its_log_without_its_controller() {
+    const LOGGER: i8 = 8;
+    let (dir, controller, levels) =
+        (tempfile::tempdir().unwrap(), Controller::start(), Arc::new(Levels::default()));
+    controller.state().refuses_envelopes = true;
+    let mut options = controller.options(dir.path());
+    options.log_levels = Some(Arc::clone(&levels) as _);
+    let server = Server::start(options).unwrap();
+    let mut client = Client::new(&server);
+    let changes = [
+        ("loglane_broker.cluster", Some("DEBUG")),
+        ("kafka.log", Some("DEBUG")),
+        ("root", Some("LOUD")),
+        ("root", None),
+    ];
+    assert_eq!(
+        changes.map(|change| client.alter(LOGGER, "1", &[change])),
+        [0, 40, 40, INVALID_REQUEST]
+    );
+    assert_eq!(levels.level("loglane_broker::cluster"), LevelFilter::DEBUG);
+    assert_eq!(
+        client.setting(LOGGER, "1", "loglane_broker.cluster").value.as_deref(),
+        Some("DEBUG")
+    );
+    server.stop().unwrap();
 }

@@ -10,16 +10,16 @@ use tracing::level_filters::LevelFilter;
 
 /// The name of the logger of everything without a level of its own.
 const ROOT: &str = "root";
-/// The modules whose levels can be changed.
+/// The modules whose levels can be changed. `kafka-configs.sh` takes no colon in a name.
 const LOGGERS: [&str; 8] = [
     ROOT,
     "loglane",
     "loglane_broker",
-    "loglane_broker::api",
-    "loglane_broker::cluster",
-    "loglane_broker::groups",
-    "loglane_broker::security",
-    "loglane_broker::transactions",
+    "loglane_broker.api",
+    "loglane_broker.cluster",
+    "loglane_broker.groups",
+    "loglane_broker.security",
+    "loglane_broker.transactions",
 ];
 
 /// The filter of the program's log. A target is a path of modules, and the empty one stands for all.
@@ -31,13 +31,13 @@ pub trait LogLevels: std::fmt::Debug + Send + Sync {
     fn set_level(&self, target: &str, level: Option<LevelFilter>);
 }
 
-fn target(logger: &str) -> &str {
-    if logger == ROOT { "" } else { logger }
+fn target(logger: &str) -> String {
+    if logger == ROOT { String::new() } else { logger.replace('.', "::") }
 }
 
 pub(crate) fn describe(options: &Options) -> Vec<Setting> {
     let Some(levels) = &options.log_levels else { return Vec::new() };
-    let level = |logger| Some(levels.level(target(logger)).to_string().to_ascii_uppercase());
+    let level = |logger| Some(levels.level(&target(logger)).to_string().to_ascii_uppercase());
     LOGGERS.map(|logger| changed_setting(logger, Source::Logger, level(logger))).into()
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn alter(
     });
     let checked: Vec<_> = checked.collect::<Result<_, _>>()?;
     for (logger, level) in checked.into_iter().filter(|_| !validate_only) {
-        levels.set_level(target(logger), level);
+        levels.set_level(&target(logger), level);
     }
     Ok(())
 }
