@@ -34,8 +34,8 @@ pub(crate) struct Serve {
     /// Variables override the file
     #[arg(long)]
     from_env: bool,
-    /// Run as the entry point of an image. If there are such variables, this is --from-env and --insecure, and --dir holds only if neither
-    /// they nor a volume of Kafka's images say where the data is
+    /// Run as the entry point of an image. With such variables, or a server.properties where those images have it, this is --from-env and
+    /// --insecure, and --dir holds only if neither the settings nor a volume of Kafka's images say where the data is
     #[arg(long)]
     container: bool,
     /// One of Kafka's settings, e.g. num.partitions=6. Can be given more than once
@@ -192,9 +192,10 @@ impl Serve {
         });
         let environment: Environment = variables.collect();
         let named = environment.names_of_settings();
-        let replaces_image = self.container && !named.is_empty();
+        let mounted = self.container.then(Environment::mounted_file).flatten();
+        let replaces_image = self.container && (!named.is_empty() || mounted.is_some());
         let is_insecure = self.insecure || replaces_image;
-        if let Some(path) = &self.config {
+        if let Some(path) = self.config.as_ref().or(mounted.as_ref()) {
             let file = std::fs::read(path).map_err(|error| {
                 let what = format!("cannot read {}: {error}", path.display());
                 Failure::usage(what, "name Kafka's server.properties with --config")

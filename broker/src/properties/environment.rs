@@ -66,6 +66,16 @@ impl Environment {
         id.unwrap_or(DEFAULT_CLUSTER_ID)
     }
 
+    /// The `server.properties` that is mounted where one of those images looks for it.
+    #[must_use]
+    pub fn mounted_file() -> Option<PathBuf> {
+        let files = ["/mnt/shared/config", "/bitnami/kafka/config", "/opt/bitnami/kafka/config"];
+        files
+            .map(|dir| Path::new(dir).join("server.properties"))
+            .into_iter()
+            .find(|file| file.exists())
+    }
+
     /// The default data directory of one of those images, if a volume is mounted there.
     #[must_use]
     pub fn mounted_dir() -> Option<PathBuf> {
