@@ -66,14 +66,15 @@ impl Environment {
         id.unwrap_or(DEFAULT_CLUSTER_ID)
     }
 
-    /// The `server.properties` that is mounted where one of those images looks for it.
+    /// The `server.properties` that is mounted where one of those images looks for it. A place that cannot be searched counts as having one,
+    /// so that the start fails there: the file may say who gets in.
     #[must_use]
     pub fn mounted_file() -> Option<PathBuf> {
         let files = ["/mnt/shared/config", "/bitnami/kafka/config", "/opt/bitnami/kafka/config"];
         files
             .map(|dir| Path::new(dir).join("server.properties"))
             .into_iter()
-            .find(|file| file.exists())
+            .find(|file| file.try_exists().unwrap_or(true))
     }
 
     /// The default data directory of one of those images, if a volume is mounted there.
